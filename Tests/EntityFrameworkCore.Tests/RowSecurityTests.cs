@@ -39,6 +39,7 @@ public sealed partial class RowSecurityTests(PostgresFixture postgres) : IClassF
         await HideAsync("redis_outbox");
         var health = await app.HealthAsync();
         Assert.Equal(HealthStatus.Degraded, health.Status);
+        Assert.Matches("^Warning row-security:.*:redis_outbox ", health.Data.Findings());
         Assert.EndsWith("ALTER TABLE redis_outbox DISABLE ROW LEVEL SECURITY;", health.Description, StringComparison.Ordinal);
 
         await postgres.ExecuteAsync(_name, $"ALTER ROLE {_name} BYPASSRLS");

@@ -41,7 +41,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         Assert.Equal(new("order-7", "Right"), Assert.Single(host.Mailer.Sent).Mail);
         await tab.PressAsync(tab.Link("Overview"));
         await tab.PressAsync(tab.Button("Pause mailers"));
-        await tab.ShowsAsync("The group mailers of mails is paused");
+        await Expect(tab.Page.Locator(".findings .warn")).ToHaveAttributeAsync("data-key", "group:mails:mailers");
         await Expect(tab.Button("Resume mailers")).ToBeFocusedAsync();
     }
 
@@ -71,7 +71,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var host = await StartAsync();
         await host.KillAsync([.. Enumerable.Range(0, 5).Select(n => new MailRequested($"{n}", "Old"))]);
         await using var tab = await OpenPage.SignInAsync(chromium, host);
-        await tab.Link("has 5 dead letters").ClickAsync();
+        await tab.Finding("dead-letters:mails").ClickAsync();
         await tab.Button("Delete all dead").ClickAsync();
         await tab.ShowsAsync("Delete 5 dead letters?");
 
@@ -149,8 +149,8 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var admin = await ConnectionMultiplexer.ConnectAsync($"{host.ConnectionString},allowAdmin=true");
         await admin.GetServers()[0].ConfigSetAsync("maxmemory", "1mb");
 
-        await tab.ShowsAsync($"The group archive of {Orders} has no running instance");
-        await tab.Link("of 1.0 MB of memory").ClickAsync();
+        await Expect(tab.Finding($"group:{Orders}:archive")).ToBeVisibleAsync();
+        await tab.Finding("server:low-memory").ClickAsync();
         await Expect(tab.Page.Locator("table").First).ToContainTextAsync("% used");
     }
 
@@ -172,8 +172,8 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var host = await StartAsync($"{servers.ConnectionString},user=page,password=secret");
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
-        await Expect(tab.Page.Locator(".findings li")).ToHaveTextAsync(
-            [new Regex("^The job payroll cannot be read: The Redis user page lacks a permission")]);
+        await Expect(tab.Page.Locator(".findings li")).ToHaveAttributeAsync("data-key", "unreadable:job:payroll");
+        await Expect(tab.Finding("unreadable")).ToContainTextAsync("The Redis user page lacks a permission");
         await tab.Link("Jobs").ClickAsync();
 
         await Expect(tab.Page.Locator("table")).ToContainTextAsync("reports/leap-day");
@@ -216,7 +216,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await host.Get<RedisDeployment>().Database.StreamAddAsync(
             $"{Mails}:{{orders:0}}", [new("schema_version", 0), new("traceparent", $"00-{Trace}-b7ad6b7169203331-01")]);
         await using var tab = await OpenPage.SignInAsync(chromium, host);
-        await tab.Link("has 1 dead letter").ClickAsync();
+        await tab.Finding("dead-letters:mails").ClickAsync();
         await tab.Button("Event without a type").ClickAsync();
         await Expect(tab.Link(Trace)).ToHaveAttributeAsync("href", $"https://traces.example/detail/{Trace}");
 
@@ -242,14 +242,14 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
             .AddRedisCoordinationCore().Record<Card>(record => record.Index(s_cardNumber)));
         var health = host.Get<HealthCheckService>();
         await Eventually.TrueAsync(
-            async () => (await health.CheckHealthAsync()).Entries["records"].Description?.Contains("blocked", StringComparison.Ordinal) == true,
+            async () => (await health.CheckHealthAsync()).Entries["records"].Data.Findings().Contains(":Blocked", StringComparison.Ordinal),
             "the migration has waited for the reports of all instances, and is blocked",
             TimeSpan.FromSeconds(90));
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
         await tab.PressAsync(tab.Link("Services"));
 
-        await tab.ShowsAsync("has checked 2 records");
+        await Expect(tab.Page.Locator("table").Last).ToContainTextAsync(new Regex(@"\b2\b"));
         await tab.ShowsAsync("cannot have the same 'number'");
         await tab.AssertAccessibleAsync();
         await tab.TakePictureAsync("migration");
@@ -266,7 +266,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         servers.Server.Kill();
 
-        await Expect(tab.Page.Locator(".findings a")).ToHaveTextAsync([HealthProblem.Outage]);
+        await Expect(tab.Page.Locator(".findings a")).ToHaveTextAsync([ServiceFindings.Outage.Text]);
         await Expect(tab.Page.Locator(".tile b")).ToHaveTextAsync(["?", "?", "?", "?"]);
         await servers.Server.StartAsync();
         await tab.ShowsAsync("No problem found");
@@ -292,7 +292,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await Task.WhenAll(Enumerable.Range(0, 37)
             .Select(n => host.Publisher.PublishAsync(new OrderPlaced(n == 0 ? "5f0c9e2a" : $"{n}", 499))));
 
-        await CheckAsync("overview", "with 37 events waiting");
+        await CheckAsync("overview", " 37 ");
         Assert.Equal(colours == ColorScheme.Dark,
             await tab.Page.EvaluateAsync<int>("() => parseInt(getComputedStyle(document.body).backgroundColor.slice(4))") < 64);
         await tab.ShowStoryAsync("5f0c9e2a");

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
@@ -29,25 +28,24 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         {
             await host.ActAsync("groups/pause", new { stream = Mails, group = "mailers" });
             await host.Publisher.PublishAsync(new MailRequested("1", "Hello"));
-            await AssertEverywhereAsync(host, "The group mailers of mails is paused, with 1 event waiting. "
-                + "Its events wait until you resume it. See docs/guides/runbooks.md#paused-work.");
+            await AssertEverywhereAsync(host, "Warning group:mails:mailers (1) #paused-work");
 
             await host.ActAsync("groups/resume", new { stream = Mails, group = "mailers" });
             await Eventually.TrueAsync(() => !host.Mailer.Sent.IsEmpty, "the email is sent");
             await host.KillAsync(new MailRequested("2", "Hello"));
-            await AssertEverywhereAsync(host, "The stream mails has 1 dead letter. "
-                + "Fix the cause, and then requeue or delete the events. See docs/guides/runbooks.md#dead-letters.");
+            await AssertEverywhereAsync(host, "Failure dead-letters:mails (1) #dead-letters");
         }
 
         await app.StopAsync();
 
         Task AssertEverywhereAsync(PageHost host, string expected) => Eventually.HoldsAsync(async () =>
         {
-            Assert.Equal(expected, (await CheckAsync(host, "consumers")).Description);
-            var shown = Assert.Single(await ListAsync(host));
-            Assert.Equal(expected, $"{shown.Text("text")} {shown.Text("remedy")} See docs/guides/runbooks.md#{shown.Text("runbook")}.");
+            var health = await CheckAsync(host, "consumers");
+            var shown = Assert.Single(await host.ReadFindingsAsync());
+            Assert.Equal((expected, expected), (health.Data.Findings(), shown.Line()));
+            Assert.StartsWith($"{shown.Text("text")} {shown.Text("remedy")}", health.Description, StringComparison.Ordinal);
             Assert.True(app.ResourceNotifications.TryGetCurrentState("redis-group-mailers", out var row));
-            Assert.Equal(expected, row.Snapshot.HealthReports.Single().ExceptionText);
+            Assert.Equal(health.Description, row.Snapshot.HealthReports.Single().ExceptionText);
         }, "all three show the finding");
     }
 
@@ -63,12 +61,13 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         await host.QueueAsync("north", 2);
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
-        await Expect(tab.Page.Locator(".findings .info a")).ToContainTextAsync(
-        [
-            "The tenant north of the group mailers is held for another",
-            "The tenant south of the group mailers is paused.",
-            $"The job {Job}:tenant-260 is paused.",
-        ]);
+        foreach (var key in (string[])["tenant:mailers:north", "tenant:mailers:south", $"paused-job:{Job}"])
+        {
+            await Expect(tab.Page.Locator($".findings .info[data-key='{key}']")).ToBeVisibleAsync();
+        }
+
+        await Expect(tab.Finding("tenant:mailers:north")).ToContainTextAsync(" 30 ");
+        await Expect(tab.Finding("paused-job:")).ToContainTextAsync($"{Job}:tenant-260");
         await Expect(tab.Row("north").Locator(".badge")).ToHaveTextAsync("Held");
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(host, "consumers")).Status);
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(host, "jobs")).Status);
@@ -80,10 +79,10 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.AssertAccessibleAsync();
         await tab.TakePictureAsync("findings");
 
-        await tab.Link("tenant-260 is paused").ClickAsync();
+        await tab.Finding("paused-job:").ClickAsync();
         await Expect(tab.Page.Locator("tbody b")).ToHaveTextAsync([$"{Job} (tenant-260)"]);
         await jobs.ResumeAsync(Job, "tenant-260");
-        Assert.DoesNotContain(await ListAsync(host), finding => finding.Text("view") == "jobs");
+        Assert.DoesNotContain(await host.ReadFindingsAsync(), finding => finding.Text("view") == "jobs");
     }
 
     [Fact]
@@ -99,12 +98,10 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         {
             await host.Get<InstanceReporter>().ReportAsync(default);
             var checks = $"{(await host.QueryAsync("overview")).GetProperty("instances")[0].GetProperty("failedChecks")}";
-            Assert.Matches($"has 1 stuck saga.*given up: {Job}", checks);
-            Assert.DoesNotContain("[hidden]", checks, StringComparison.Ordinal);
-            Assert.Collection(
-                await ListAsync(host),
-                saga => Assert.Equal("The type trip has 1 stuck saga.", saga.Text("text")),
-                job => Assert.EndsWith($"given up: {Job}.", job.Text("text"), StringComparison.Ordinal));
+            Assert.Matches($"stuck-sagas:trip.*overdue-job:{Job}", checks);
+            Assert.Equal(
+                ["Failure stuck-sagas:trip (1) #saga-stuck", $"Warning overdue-job:{Job}:GivenUp () #job-overdue"],
+                await host.ListFindingsAsync());
         }, "the health checks and the page have both findings");
     }
 
@@ -119,9 +116,13 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         await retired.StopAsync();
 
         await Eventually.HoldsAsync(
-            async () => Assert.Equal(
-                "The service Retired is not running, so it answers no requests. These groups and jobs are idle: own.",
-                Assert.Single(await ListAsync(host)).Text("text")),
+            async () =>
+            {
+                var finding = Assert.Single(await host.ReadFindingsAsync());
+                Assert.Equal("Failure stopped:Retired () #service-missing", finding.Line());
+                Assert.Matches(@"\bown\b", finding.Text("text"));
+                Assert.DoesNotContain("shared", finding.Text("text"), StringComparison.Ordinal);
+            },
             "the page has one finding");
         await worker.StopAsync();
     }
@@ -141,20 +142,11 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
 
         await jobs.ChangeAsync("payroll", argument: null, (state, now) => state.RequestedAt = now.AddMinutes(-2), default);
 
-        Assert.Equal(isOverdue, (await ListAsync(host)).Exists(finding => finding.Text("view") == "jobs"));
+        Assert.Equal(isOverdue, (await host.ReadFindingsAsync()).Exists(finding => finding.Text("view") == "jobs"));
     }
 
     private static async Task<HealthReportEntry> CheckAsync(PageHost host, string name)
         => (await host.Get<HealthCheckService>().CheckHealthAsync(check => check.Name == name)).Entries[name];
-
-    /// <summary>Returns all findings, as a viewer sees them, after the service has reported its own.</summary>
-    private static async Task<List<JsonElement>> ListAsync(PageHost host)
-    {
-        await host.Get<InstanceReporter>().ReportAsync(default);
-        var overview = await host.QueryAsync("overview");
-        var others = await host.QueryAsync("findings");
-        return [.. overview.GetProperty("findings").EnumerateArray(), .. others.GetProperty("items").EnumerateArray()];
-    }
 
     [RedisName("trip")]
     private sealed record Trip(string City);

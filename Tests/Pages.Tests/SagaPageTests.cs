@@ -53,7 +53,7 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
         Assert.DoesNotMatch("swordfish|Oslo", (await host.QueryAsync("sagas?name=trip&id=trip-7")).GetRawText());
 
         await tab.PressAsync(tab.Link("Overview"));
-        await tab.PressAsync(tab.Link("The type trip has 1 stuck saga"));
+        await tab.PressAsync(tab.Finding("stuck-sagas:trip"));
         await tab.PressAsync(tab.Link("trip-7"));
         await tab.PressAsync(tab.Button("Skip the undo of hotel"));
         await tab.PressAsync(tab.Button("Skip it"));

@@ -44,7 +44,7 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         await MeasureAsync("Opening each view", async () =>
         {
             await using var tab = await OpenPage.SignInAsync(chromium, host);
-            await tab.ShowsAsync("100,000 dead letters");
+            await Microsoft.Playwright.Assertions.Expect(tab.Finding("dead-letters:")).ToContainTextAsync("100,000");
             await tab.Link("Events").ClickAsync();
             foreach (var state in (string[])["Dead", "Pending", "Scheduled", "Waiting", "Acknowledged"])
             {

@@ -40,10 +40,10 @@ public sealed class ShopOperatorTests(Chromium chromium) : IClassFixture<Chromiu
         await tab.Link("Overview").ClickAsync();
 
         Assert.Equal(HttpStatusCode.ServiceUnavailable, failed.StatusCode);
-        await tab.ShowsAsync("The service Inventory.Api is not running");
+        await Expect(tab.Finding("stopped:Inventory.Api")).ToBeVisibleAsync();
         await tab.ShowsAsync("The last order failed, because Inventory.Api did not answer");
         await tab.TakePictureAsync("shop-outage");
-        await tab.Link("Inventory.Api is not running").ClickAsync();
+        await tab.Finding("stopped:Inventory.Api").ClickAsync();
         await Expect(tab.Page.GetByRole(AriaRole.Row, new() { Name = "Notifications.Worker" })).ToContainTextAsync("mailers");
         await tab.TakePictureAsync("shop-services");
     }

@@ -445,7 +445,7 @@ public abstract class ProductionLimitCases : TestHosts
     protected abstract Task SoonAsync(Func<Task> assertions);
 
     private Task UntilProblemAsync(string text) => Eventually.TrueAsync(
-        () => Get<DeploymentRoot>().Consumers.Failures.Any(problem => problem.Contains(text, StringComparison.Ordinal)),
+        () => Get<DeploymentRoot>().Consumers.Findings.Any(finding => finding.Description.Contains(text, StringComparison.Ordinal)),
         $"the first host reports: {text}");
 
     private static void Partition(EventOptions<Credited> events)

@@ -23,28 +23,37 @@ internal sealed class OutboxHealthCheck(Outbox outbox) : IHealthCheck
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
+        var findings = new HealthFindings(await ExamineAsync(cancellationToken).ConfigureAwait(false));
+        return findings.Reported is [] ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded(findings.Description, data: findings);
+    }
+
+    private async Task<IEnumerable<Finding>> ExamineAsync(CancellationToken cancellationToken)
+    {
         if (outbox.LostEvents.Problem is { } loss)
         {
-            return HealthCheckResult.Degraded(loss);
+            return [About("loss", FindingSeverity.Failure, loss)];
         }
 
-        var hiddenTables = await RowSecurity.FindProblemsAsync(outbox, cancellationToken).ConfigureAwait(false);
+        var hiddenTables = await RowSecurity.ExamineAsync(outbox, cancellationToken).ConfigureAwait(false);
         if (hiddenTables.Any())
         {
-            return HealthCheckResult.Degraded(string.Join(' ', hiddenTables));
+            return hiddenTables;
         }
 
         var status = await ReadStatusAsync(cancellationToken).ConfigureAwait(false);
         if (status.Failed > 0)
         {
-            return HealthCheckResult.Degraded(
-                $"Events that cannot be published: {status.Failed}. See the column Error of the outbox '{outbox.Name}'.");
+            var text = $"Events that cannot be published: {status.Failed}. See the column Error of the outbox '{outbox.Name}'.";
+            return [About("failed", FindingSeverity.Warning, text)];
         }
 
         return status.Lag > outbox.Options.MaxLag
-            ? HealthCheckResult.Degraded($"The oldest event of the outbox '{outbox.Name}' has waited for {status.Lag}.")
-            : HealthCheckResult.Healthy();
+            ? [About("lag", FindingSeverity.Warning, $"The oldest event of the outbox '{outbox.Name}' has waited for {status.Lag}.")]
+            : [];
     }
+
+    private Finding About(string kind, FindingSeverity severity, string text)
+        => new(severity, "Outbox", $"outbox-{kind}:{outbox.Name}", text);
 }
 
 /// <summary>The age of the oldest row, and the number of failed rows.</summary>

@@ -14,14 +14,28 @@ internal static class RowSecurity
 
     private static readonly Type[] s_entities = [typeof(OutboxEvent), typeof(OutboxLock), typeof(InboxMark)];
 
-    /// <summary>Returns a problem with its remedy for each such table. A table that does not exist yet has none.</summary>
-    public static async Task<IEnumerable<string>> FindProblemsAsync(Outbox outbox, CancellationToken cancellationToken)
+    /// <summary>Returns a finding for each such table. A table that does not exist yet has none.</summary>
+    public static async Task<IEnumerable<Finding>> ExamineAsync(Outbox outbox, CancellationToken cancellationToken)
     {
         // The relay has none of the caller's ambient data, such as its tenant.
         var tables = await Background.Start(() => outbox.UseAsync(FindTablesAsync, cancellationToken)).ConfigureAwait(false);
-        return tables.Select(table
-            => $"Row-level security can hide rows of {table} from the relay of the outbox '{outbox.Name}', which has no tenant. "
-            + $"Turn it off for this table: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY;");
+        return tables.Select(Describe);
+
+        Finding Describe(string table)
+        {
+            var text = $"Row-level security can hide rows of {table} from the relay of the outbox '{outbox.Name}', which has no tenant.";
+            return new Finding(FindingSeverity.Warning, "Hidden rows", $"row-security:{outbox.Name}:{table}", text)
+            {
+                Remedy = $"Turn it off for this table: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY;",
+            };
+        }
+    }
+
+    /// <summary>Returns the findings as the differences that the release check refuses.</summary>
+    public static async Task<IEnumerable<string>> FindProblemsAsync(Outbox outbox, CancellationToken cancellationToken)
+    {
+        var findings = await ExamineAsync(outbox, cancellationToken).ConfigureAwait(false);
+        return findings.Select(finding => finding.ToString());
     }
 
     private static async Task<List<string>> FindTablesAsync(DbContext database, CancellationToken token)

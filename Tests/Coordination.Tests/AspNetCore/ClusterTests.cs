@@ -20,9 +20,9 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
         var primary = redis.Cluster.Topology.Primaries[0];
 
         redis.Cluster[redis.Cluster.Topology.ReplicasOf(primary)[0]].Kill();
-        await StatusAsync(app, HealthStatus.Degraded, "no replica");
+        await StatusAsync(app, HealthStatus.Degraded, "Warning server:no-replica:");
         redis.Cluster[primary].Kill();
-        await StatusAsync(app, HealthStatus.Degraded, "no response");
+        await StatusAsync(app, HealthStatus.Degraded, "Warning server:silent-shard:");
         Assert.Equal(3, (await app.Services.GetRequiredService<IDeploymentInspector>().DescribeShardsAsync()).Count);
     }
 
@@ -49,11 +49,11 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
         return app;
     }
 
-    private static Task StatusAsync(WebApplication app, HealthStatus status, string description)
+    private static Task StatusAsync(WebApplication app, HealthStatus status, string finding)
         => Eventually.HoldsAsync(async () =>
         {
             var entry = (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries["redis-coordination"];
             Assert.Equal(status, entry.Status);
-            Assert.Contains(description, entry.Description ?? "", StringComparison.Ordinal);
+            Assert.Contains(finding, entry.Data.Findings(), StringComparison.Ordinal);
         }, $"the service is {status}");
 }

@@ -116,7 +116,8 @@ public sealed class OperatorPageTests
         var instances = await InstancesAsync(host, "Orders.Api");
 
         var checks = instances[1].GetProperty("failedChecks").EnumerateArray().Select(check => $"{check}").ToList();
-        Assert.Contains("""{"name":"gateway","description":"The gateway is slow.","isUnhealthy":false}""", checks);
+        Assert.Contains("""{"name":"gateway","description":"[hidden]","isUnhealthy":false}""", checks);
+        Assert.Contains("The gateway is slow.", $"{await host.QueryAsync("overview", "ann")}", StringComparison.Ordinal);
         Assert.Contains("""{"name":"disk","description":"IOException: [hidden]","isUnhealthy":true}""", checks);
     }
 

@@ -20,8 +20,7 @@ public sealed class StartTests
 
         var health = await host.ConsumerHealthAsync().WaitAsync(Eventually.DefaultBound);
 
-        Assert.Equal(
-            "Background work is waiting because Redis is unavailable. See docs/guides/runbooks.md#no-primary.", health.Description);
+        Assert.Equal("Failure outage () #no-primary", health.Data.Findings());
     }
 
     [Fact]

@@ -71,7 +71,7 @@ public sealed class LeaseDurabilityTests(ReplicaFixture redis) : IClassFixture<R
         Replica.Freeze();
         await using var host = await StartHastyAsync(builder => builder.AddLeaderService<Leader>("durable").Services.AddSingleton(started));
 
-        await host.UntilHealthAsync("jobs", HealthStatus.Degraded, nameof(NotDurableException));
+        await host.UntilHealthAsync("jobs", HealthStatus.Degraded, "Warning leader:", nameof(NotDurableException));
         Assert.False(started.Task.IsCompleted);
 
         Replica.Thaw();

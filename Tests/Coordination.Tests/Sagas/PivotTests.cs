@@ -24,7 +24,7 @@ public sealed class PivotTests : FakeClockSagaHosts
         var waiting = await WhenIdleAsync();
         Assert.True(waiting is { Status: Stuck, Cancellation: CancellationStatus.Waiting, Error: "IOException: No reply." });
         Assert.StartsWith("A cancellation waits for the outcome", waiting.Timeline[^1].Text);
-        Assert.Contains("1 stuck", await ProblemsAsync());
+        Assert.Contains($"Failure stuck-sagas:{Name} (1)", await ProblemsAsync());
         Returns("ship", call => answer switch
         {
             "success" => call.Trip,

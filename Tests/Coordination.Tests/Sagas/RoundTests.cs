@@ -57,7 +57,7 @@ public sealed class RoundTests : FakeClockSagaHosts
         await RunAsync();
         await CancelAsync();
         Assert.Equal(Stuck, (await WhenIdleAsync()).Status);
-        Assert.Contains("1 stuck", await ProblemsAsync());
+        Assert.Contains($"Failure stuck-sagas:{Name} (1)", await ProblemsAsync());
 
         Returns("ticket", call => Next.ContinueAsNew(call.Trip));
 

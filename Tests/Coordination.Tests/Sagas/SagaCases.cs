@@ -559,7 +559,7 @@ public abstract class SagaCases : SagaHosts
         await DeployAsync("flight hotel");
         await BeginAsync();
         await UntilAsync(Stuck);
-        Assert.Contains("1 stuck", await ProblemsAsync());
+        Assert.Contains($"Failure stuck-sagas:{Name} (1)", await ProblemsAsync());
 
         // The second call comes from an operator who still sees the hotel. It must not skip the flight.
         var atHotel = Assert.Single((await Trips.ListAsync<Trip>(Stuck, "hotel")).Items);
@@ -662,7 +662,7 @@ public abstract class SagaCases : SagaHosts
         await DeployAsync("wait mail");
         await ApproveAsync();
         await UntilAsync(trip => trip.Error == "The service lacks the step 'hotel'.");
-        Assert.Contains("1 stuck", await ProblemsAsync());
+        Assert.Contains($"Failure stuck-sagas:{Name} (1)", await ProblemsAsync());
         await Latest.StopAsync();
         await DeployAsync("wait hotel mail");
 
@@ -701,7 +701,7 @@ public abstract class SagaCases : SagaHosts
         await BeginAsync();
         await ApproveAsync();
         Assert.Contains("did not finish", (await UntilAsync(Stuck)).Error);
-        await Eventually.HoldsAsync(async () => Assert.Contains("1 dead letter.", await ProblemsAsync()), "the dead letter exists");
+        await Eventually.HoldsAsync(async () => Assert.Contains($"dead-letters:saga:{Name} (1)", await ProblemsAsync()), "it is dead");
 
         On.Clear();
         await Latest.Services.GetRequiredService<IDeadLetters>().RequeueAllAsync($"saga:{Name}");

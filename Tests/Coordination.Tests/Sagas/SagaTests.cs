@@ -37,7 +37,7 @@ public sealed class SagaTests : SagaHosts
         await Get<IConsumerGroups>().PauseAsync($"saga:{Name}", $"saga-{Name}");
         await ApproveAsync();
         await _redis.AdvanceAsync(TimeSpan.FromDays(3));
-        Assert.Contains("1 overdue", await ProblemsAsync());
+        Assert.Contains($"Warning overdue-sagas:{Name} (1)", await ProblemsAsync());
         await Get<IConsumerGroups>().ResumeAsync($"saga:{Name}", $"saga-{Name}");
         await _redis.WaitUntilIdleAsync();
 

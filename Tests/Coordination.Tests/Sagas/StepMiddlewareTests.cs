@@ -44,7 +44,7 @@ public sealed class StepMiddlewareTests : FakeClockSagaHosts
         Returns("flight", call => call.Context.Attempt == 1 ? throw new IOException() : call.Trip);
         var release = await DeployAsync("", more: Declare);
         Assert.True(await RunAsync() is { Status: Stuck, UndoReason: null, State.Done: "" });
-        Assert.Contains("1 stuck", await ProblemsAsync());
+        Assert.Contains($"Failure stuck-sagas:{Name} (1)", await ProblemsAsync());
 
         await release.StopAsync();
         Middleware = null;

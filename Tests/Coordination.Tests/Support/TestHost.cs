@@ -62,13 +62,20 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
     public async Task<HealthReportEntry> ConsumerHealthAsync()
         => (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == "consumers")).Entries["consumers"];
 
-    /// <summary>Waits until a health check has a status, and its description contains a text.</summary>
-    public Task UntilHealthAsync(string name, HealthStatus status, string text = "") => Eventually.HoldsAsync(async () =>
-    {
-        var entry = (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == name)).Entries[name];
-        Assert.True(entry.Status == status, $"{entry.Status}: {entry.Description}");
-        Assert.Contains(text, entry.Description ?? "", StringComparison.Ordinal);
-    }, $"the check {name} is {status}");
+    /// <summary>Waits until a health check has a status and a finding.</summary>
+    /// <param name="name">The name of the check.</param>
+    /// <param name="status">The status.</param>
+    /// <param name="finding">A part of a line of <see cref="ReportedFindings.Findings"/>.</param>
+    /// <param name="fact">A name or a value that the description must contain.</param>
+    public Task UntilHealthAsync(string name, HealthStatus status, string finding = "", string fact = "") => Eventually.HoldsAsync(
+        async () =>
+        {
+            var entry = (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == name)).Entries[name];
+            Assert.True(entry.Status == status, $"{entry.Status}: {entry.Description}");
+            Assert.Contains(finding, entry.Data.Findings(), StringComparison.Ordinal);
+            Assert.Contains(fact, entry.Description ?? "", StringComparison.Ordinal);
+        },
+        $"the check {name} is {status}");
 
     public Task StopAsync() => host.StopAsync();
 

@@ -57,6 +57,9 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
 
     public ILocator Link(string name) => page.GetByRole(AriaRole.Link, new() { Name = name }).First;
 
+    /// <summary>Returns the link of the finding whose key starts with a text.</summary>
+    public ILocator Finding(string key) => page.Locator($".findings li[data-key^='{key}'] > a").First;
+
     public Task ShowsAsync(string text) => Assertions.Expect(page.Locator("body")).ToContainTextAsync(text);
 
     /// <summary>Waits for the end of a search. On a busy machine, the page stops searching after 5 s and offers to continue.</summary>

@@ -37,7 +37,7 @@ public sealed class ManagedServiceTests
 
         var deployment = await new DeploymentReader(choice).ReadAsync(default);
 
-        Assert.Equal(findings, string.Join(' ', ServerRule.Examine(deployment.Facts).Select(finding => finding.Rule.Id)));
+        Assert.Equal(findings, string.Join(' ', ServerRule.BrokenBy(deployment.Facts).Select(rule => rule.Id)));
     }
 
     [ProgramTheory(RequiredProgram.Python)]
@@ -57,8 +57,8 @@ public sealed class ManagedServiceTests
     [InlineData("few-connections", "")]
     [InlineData("tokens", "")]
     [InlineData("tokens-cluster", "durability Replica: .*0 of 1.*")]
-    [InlineData("redis-6", "start: .* runs Redis 6.0.14. The library needs .*")]
-    [InlineData("no-streams", "start: .* does not offer XADD. The library needs streams .*")]
+    [InlineData("redis-6", "start: .* Redis 6.0.14.*")]
+    [InlineData("no-streams", "start: .* XADD.*")]
     public Task Each_feature_works_on_other_managed_services_or_reports_what_is_missing(string profile, string missing)
         => TryAsync(profile, missing);
 

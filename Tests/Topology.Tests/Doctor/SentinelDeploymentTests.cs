@@ -99,7 +99,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     {
         var deployment = await Examination.ReadAsync(fixture.ConnectionString);
 
-        Assert.Equal([id], ServerRule.Examine(s_elsewhere[id](deployment.Facts)).Select(f => f.Rule.Id));
+        Assert.Equal([id], ServerRule.BrokenBy(s_elsewhere[id](deployment.Facts)).Select(rule => rule.Id));
     }
 
     [Fact]

@@ -15,29 +15,29 @@ internal static class ClusterHealthCheck
         var shards = await redis.Inspector.DescribeShardsAsync(deadline).WaitAsync(deadline).ConfigureAwait(false);
         if (shards.All(shard => shard.Status is null))
         {
-            return HealthCheckResult.Unhealthy("No shard in the cluster responds.");
+            return HealthResults.Of([ServiceFindings.Outage with { Text = "No shard in the cluster responds." }], HealthStatus.Unhealthy);
         }
 
-        List<string> problems = [];
+        List<Finding> problems = [];
         foreach (var shard in shards)
         {
             if (shard.Status is null)
             {
-                problems.Add($"Shard {shard.Number}: no response.");
+                problems.Add(ServerRule.About($"silent-shard:{shard.Slots}", $"Shard {shard.Number}: no response."));
             }
             else if (shard.LacksReplica)
             {
-                problems.Add($"Shard {shard.Number}: no replica.");
+                problems.Add(ServerRule.About($"no-replica:{shard.Slots}", $"Shard {shard.Number}: no replica."));
             }
         }
 
         if (redis.Deployment.Cluster.MovingSlots is [_, ..] moving)
         {
-            problems.Add(
-                $"Slot {string.Join(", ", moving)}: moving key by key. "
-                + "Its transactions and locks wait or fail until the move has ended.");
+            var text = $"Slot {string.Join(", ", moving)}: moving key by key. "
+                + "Its transactions and locks wait or fail until the move has ended.";
+            problems.Add(ServerRule.About("moving-slots", text));
         }
 
-        return DeploymentHealthCheck.ResultOf(problems);
+        return HealthResults.Of(problems);
     }
 }

@@ -17,9 +17,10 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
             .GroupBy(own => own.Stream, own => own.Group)
             .Select(groups => ExamineAsync(groups.Key, [.. groups], deadline));
         var ofGroups = await Task.WhenAll(queries).ConfigureAwait(false);
-        return HealthFindings.ResultOf(
+        return HealthResults.Of(
         [
-            .. root.Consumers.Failures.Concat(FindStuckChannels()).Select(ServiceFindings.OfWork),
+            .. root.Consumers.Findings,
+            .. FindStuckChannels(),
             .. root.GroupWatcher.Findings,
             .. root.GroupWatcher.Unhandled.SelectMany(ExamineDeadLetters),
             .. root.Maintenance?.Findings ?? [],
@@ -27,12 +28,16 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         ]);
     }
 
-    private IEnumerable<string> FindStuckChannels()
+    private IEnumerable<Finding> FindStuckChannels()
     {
         var now = root.Clock.GetUtcNow();
         return root.Types.Channels.All
             .Where(channel => channel.BusySince.Values.Any(since => now - since > options.MaxSilence))
-            .Select(channel => $"A handler of channel {channel.Name} is stuck, or cannot subscribe.");
+            .Select(channel => new Finding(
+                FindingSeverity.Warning,
+                "Failing",
+                $"channel:{channel.Name}",
+                $"A handler of channel {channel.Name} is stuck, or cannot subscribe."));
     }
 
     private async Task<IEnumerable<Finding>> ExamineAsync(string stream, string[] groups, CancellationToken deadline)
@@ -48,14 +53,15 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         }
         catch (Exception e) when (e.IsRedisError())
         {
-            var problems = groups.Select(group => HealthProblem.Of(e, $"The state of group {group} of {stream} is unavailable."));
-            return problems.Select(ServiceFindings.OfWork);
+            // The message of Redis may contain confidential details.
+            var finding = ServiceFindings.OfFailedWork($"unreadable:stream:{stream}", $"The groups of {stream} cannot be read.", e);
+            return [finding with { Error = null }];
         }
     }
 
     // A sample does not count the instances, but this is one of them.
     private IEnumerable<Finding> Examine(ConsumerGroupStatus status)
-        => [.. GroupFindings.Of(status with { Consumers = 1 }, _limits), .. ExamineDeadLetters(status)];
+        => [.. GroupFindings.OfEvents(status, _limits), .. ExamineDeadLetters(status)];
 
     private IEnumerable<Finding> ExamineDeadLetters(ConsumerGroupStatus status)
         => StreamFindings.OfDeadLetters(status.Stream, status.DeadLetters, _limits);

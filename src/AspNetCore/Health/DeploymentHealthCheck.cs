@@ -16,8 +16,6 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
     /// <summary>The name of the connection health check. The package AspNetCore.HealthChecks.Redis uses the name <c>redis</c>.</summary>
     public const string Connection = "redis-coordination";
 
-    private const int MaxProblems = 10;
-
     private static readonly string[] s_names = [Connection, "redis-server", "consumers", "sagas", "jobs", "records"];
 
     private RedisBackend Redis => services.GetRequiredKeyedService<RedisBackend>(root.Id.Name);
@@ -44,24 +42,6 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         }
     }
 
-    /// <summary>Returns Healthy if there is no problem; otherwise, Degraded.</summary>
-    public static HealthCheckResult ResultOf(IEnumerable<string> problems)
-    {
-        var distinct = problems.Distinct().ToList();
-        if (distinct.Count == 0)
-        {
-            return HealthCheckResult.Healthy();
-        }
-
-        var description = string.Join(' ', distinct.Take(MaxProblems));
-        if (distinct.Count > MaxProblems)
-        {
-            description += $" These are {MaxProblems} of {distinct.Count} problems.";
-        }
-
-        return HealthCheckResult.Degraded(description);
-    }
-
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
     {
         if (root.Backend.Region.IsStandby)
@@ -81,7 +61,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         var awaitsAdmission = ReportsRelease && !Redis.Deployment.Admission.IsGranted;
         if (ReportsRelease && Gate.Hold is { } hold)
         {
-            return HealthCheckResult.Unhealthy(hold);
+            return HealthResults.Of([hold], HealthStatus.Unhealthy);
         }
 
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2), root.Clock);
@@ -91,28 +71,35 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
             var result = await CheckAsync(deadline.Token).ConfigureAwait(false);
             if (name == Connection && result.Status == HealthStatus.Unhealthy)
             {
-                return new HealthCheckResult(context.Registration.FailureStatus, result.Description);
+                return new HealthCheckResult(context.Registration.FailureStatus, result.Description, data: result.Data);
             }
 
             if (ReportsRelease && Gate.LateDifferences is [_, ..] differences)
             {
-                return ResultOf(differences);
+                return HealthResults.Of(differences);
             }
 
-            return awaitsAdmission ? new HealthCheckResult(context.Registration.FailureStatus, "The release check has not passed.") : result;
+            return awaitsAdmission ? HealthResults.Of([ReleaseGate.NotPassed], context.Registration.FailureStatus) : result;
         }
         catch (Exception e) when (e.IsRedisError() || timeout.IsCancellationRequested)
         {
-            var reason = e switch
-            {
-                RedisConnectionException => "No primary is connected.",
-
-                // The first word is the error code. The rest of the message may contain confidential details.
-                RedisServerException => $"Redis replied with {e.Message.Split(' ', 2)[0]}.",
-                _ => "Redis is unavailable, or did not respond within 2 s.",
-            };
-            return new HealthCheckResult(context.Registration.FailureStatus, reason);
+            return HealthResults.Of([Explain(e)], context.Registration.FailureStatus);
         }
+    }
+
+    private static Finding Explain(Exception failure)
+    {
+        if (failure is RedisServerException)
+        {
+            // The first word is the error code. The rest of the message may contain confidential details.
+            var code = failure.Message.Split(' ', 2)[0];
+            return ServerRule.About($"reply:{code}", $"Redis replied with {code}.", FindingSeverity.Failure);
+        }
+
+        var text = failure is RedisConnectionException
+            ? "No primary is connected."
+            : "Redis is unavailable, or did not respond within 2 s.";
+        return ServiceFindings.Outage with { Text = text };
     }
 
     private async Task<HealthCheckResult> CheckAsync(CancellationToken deadline) => name switch
@@ -122,13 +109,10 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         Connection => await RedisHealthCheck.CheckAsync(Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
         "redis-server" => new ServerHealthCheck(Redis, root.Clock, ServerLimits, root.ServerNeeds).Check(),
         "consumers" => await new ConsumerHealthCheck(root, ConsumerLimits).CheckAsync(deadline).ConfigureAwait(false),
-        "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
-        "jobs" => HealthFindings.ResultOf(root.JobService.Findings),
-        "records" => HealthFindings.ResultOf(
-        [
-            .. root.Store.Owners.Refusals.Select(ServiceFindings.OfWork),
-            .. root.MigrationsAndBuilds.Unfinished.Select(ProjectionFindings.Of),
-        ]),
+        "sagas" => await SagaHealthCheck.CheckAsync(root, deadline).ConfigureAwait(false),
+        "jobs" => HealthResults.Of(root.JobService.Findings),
+        "records" => HealthResults.Of(
+            [.. root.Store.Owners.Refusals, .. root.MigrationsAndBuilds.Unfinished.Select(MigrationFindings.Of)]),
         _ => throw new UnreachableException(),
     };
 }

@@ -37,7 +37,7 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         {
             var description = token.IsCancellationRequested
                 ? "The check did not finish within 5 s."
-                : $"{e.GetType().Name}: {e.Message}";
+                : Finding.ErrorOf(e);
             result = new HealthCheckResult(check.FailureStatus, description);
         }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 
@@ -29,6 +30,19 @@ internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublish
         return Task.CompletedTask;
     }
 
+    /// <summary>Returns a text that stays the same while only figures change, such as the age of an event.</summary>
+    private static string Identify(HealthReportEntry check)
+    {
+        if (check.Data is HealthFindings findings)
+        {
+            var kinds = findings.Reported.Select(finding => $"{finding.Key} {finding.Severity} {finding.Runbook}");
+            return string.Join('\n', kinds.Order(StringComparer.Ordinal));
+        }
+
+        // A check of the application has only a description.
+        return string.Concat($"{check.Description}".Where(char.IsLetter));
+    }
+
     private void LogIfNew(string name, HealthReportEntry check)
     {
         var earlier = _findings.GetValueOrDefault(name);
@@ -36,8 +50,7 @@ internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublish
         var lastingLevel = check.Status == HealthStatus.Unhealthy ? LogLevel.Error : LogLevel.Warning;
         var level = failures < FailuresBeforeWarning ? LogLevel.Information : lastingLevel;
 
-        // A finding stays the same while only its figures change, such as the age of an event.
-        var text = string.Concat($"{level}{check.Status}{check.Description}".Where(char.IsLetter));
+        var text = $"{level} {check.Status} {Identify(check)}";
         _findings[name] = new FailedCheck(text, failures);
         if (text != earlier.Text && logger.IsEnabled(level))
         {

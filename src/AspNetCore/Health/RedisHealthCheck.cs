@@ -28,7 +28,8 @@ internal static class RedisHealthCheck
         var role = await server.RoleAsync().WaitAsync(deadline).ConfigureAwait(false);
         if (role is not Role.Master master)
         {
-            return HealthCheckResult.Unhealthy($"{node} is no longer the primary: its role is {role.Value}.");
+            var text = $"{node} is no longer the primary: its role is {role.Value}.";
+            return HealthResults.Of([ServiceFindings.Outage with { Text = text }], HealthStatus.Unhealthy);
         }
 
         var replicas = master.Replicas?.Count ?? 0;
@@ -40,14 +41,14 @@ internal static class RedisHealthCheck
 
         if (replicas == 0)
         {
-            return HealthCheckResult.Degraded($"{node} is the primary and has no replica.");
+            return HealthResults.Of([ServerRule.About("no-replica", $"{node} is the primary and has no replica.")]);
         }
 
         if (follower.HasQuorum() != true)
         {
-            return HealthCheckResult.Degraded(
-                $"{node} is the primary, but a failover is impossible: "
-                + "the Sentinels have no quorum or are in TILT mode, or all replicas have priority 0.");
+            var text = $"{node} is the primary, but a failover is impossible: "
+                + "the Sentinels have no quorum or are in TILT mode, or all replicas have priority 0.";
+            return HealthResults.Of([ServerRule.About("no-failover", text)]);
         }
 
         return HealthCheckResult.Healthy(

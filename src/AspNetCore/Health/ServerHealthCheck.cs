@@ -16,8 +16,8 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
     public HealthCheckResult Check()
     {
         var servers = redis.Readings.OrderBy(r => r.Key).Select(r => r.Value).ToList();
-        string?[] reported = [redis.Writer.Audit?.Problem, redis.Deployment.AddressWatch?.Problem];
-        var problems = reported.OfType<string>().ToList();
+        Finding?[] reported = [redis.Writer.Audit?.Finding, redis.Deployment.AddressWatch?.Finding];
+        var problems = reported.OfType<Finding>().ToList();
         if (servers.Count == 0 && problems.Count == 0)
         {
             return HealthCheckResult.Healthy("No primary has been checked yet.");
@@ -29,7 +29,8 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
             var age = clock.GetUtcNow() - server.At;
             if (age > s_maxReadingAge)
             {
-                problems.Add($"{server.Node} has not reported its state for {age.TotalSeconds:0} s.");
+                var text = $"{server.Node} has not reported its state for {age.TotalSeconds:0} s.";
+                problems.Add(ServerRule.About($"silent:{server.Node}", text));
             }
             else
             {
@@ -38,13 +39,9 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
         }
 
         var findings = ServerRule.Examine(CollectFacts(recent));
-        if (findings.Find(finding => finding.Rule.Level == RuleLevel.RefusesStart) is { } unsupported)
-        {
-            return HealthCheckResult.Unhealthy(unsupported.ToString());
-        }
-
-        problems.AddRange(findings.Select(finding => finding.ToString()));
-        return DeploymentHealthCheck.ResultOf(problems.Union(FindFailedWrites()));
+        var isUnsupported = findings.Exists(finding => finding.Severity == FindingSeverity.Failure);
+        var status = isUnsupported ? HealthStatus.Unhealthy : HealthStatus.Degraded;
+        return HealthResults.Of([.. problems, .. findings, .. FindFailedWrites()], status);
     }
 
     private DeploymentFacts CollectFacts(List<ServerReading> servers)
@@ -60,14 +57,14 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
         };
     }
 
-    private IEnumerable<string> FindFailedWrites()
+    private IEnumerable<Finding> FindFailedWrites()
     {
         foreach (var primary in redis.Deployment.Primaries)
         {
             if (primary.FailedVerdict is { } verdict)
             {
-                yield return $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}. "
-                    + "See docs/guides/runbooks.md, section 'Replica missing'.";
+                var text = $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}.";
+                yield return ServerRule.About("durable-writes", text) with { Runbook = "replica-missing" };
             }
         }
     }

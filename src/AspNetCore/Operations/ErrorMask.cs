@@ -20,9 +20,12 @@ internal sealed partial class ErrorMask(bool hidesMessages)
         return type.Success ? $"{type.Value}: {FieldMask.Hidden}" : FieldMask.Hidden;
     }
 
-    /// <summary>Masks the part of a sentence that follows its first colon, where the library quotes errors.</summary>
-    public string? ApplyAfterColon(string? sentence)
-        => sentence?.Split(": ", 2) is [var heading, var error] ? $"{heading}: {Apply(error)}" : sentence;
+    /// <summary>Masks the reason for the undo of a saga, unless the library has given it.</summary>
+    public string? ApplyToReason(string? reason) => SagaNotes.IsOwnReason(reason) ? reason : Apply(reason);
+
+    public SagaEntry Apply(SagaEntry entry) => entry with { Text = SagaNotes.ReplaceQuote(entry.Text, quote => ApplyToReason(quote)!) };
+
+    public Finding Apply(Finding finding) => finding with { Error = Apply(finding.Error) };
 
     public StoredEvent Apply(StoredEvent stored)
     {
@@ -38,30 +41,41 @@ internal sealed partial class ErrorMask(bool hidesMessages)
     public RecurringJobStatus Apply(RecurringJobStatus job)
         => job with { History = [.. job.History.Select(run => run with { Error = Apply(run.Error) })] };
 
-    public InstanceReport Apply(InstanceReport report) => report with
+    public InstanceReport Apply(InstanceReport report)
     {
-        FailedChecks = [.. report.FailedChecks.Select(Apply)],
-        Migrations = [.. report.Migrations.Select(Apply)],
-    };
+        if (!hidesMessages)
+        {
+            return report;
+        }
+
+        return report with
+        {
+            FailedChecks = [.. report.FailedChecks.Select(Apply)],
+            Migrations = [.. report.Migrations.Select(Apply)],
+        };
+    }
+
+    /// <summary>Returns a record with only the library's words, whatever the user may see.</summary>
+    public static BlockingRecord Hide(BlockingRecord record) => record with { Reason = record.Summary ?? FieldMask.Hidden };
 
     [GeneratedRegex(@"^[\w.+]*Exception(?=: |`| \(|\r?\n|$)")]
     private static partial Regex ExceptionType();
 
     private FailedCheck Apply(FailedCheck check)
     {
-        if (check.Findings is { } findings)
+        if (check.Findings is not { } findings)
         {
-            Finding[] masked = [.. findings.Select(finding => finding with { Error = Apply(finding.Error) })];
-            return hidesMessages ? check with { Findings = masked, Description = string.Join<Finding>(' ', masked) } : check;
+            return check with { Description = Apply(check.Description) };
         }
 
-        var isAboutServers = check.Name is "redis-coordination" or "redis-server";
-        return isAboutServers ? check : check with { Description = ApplyAfterColon(check.Description) };
+        var masked = Array.ConvertAll(findings, Apply);
+        return check with { Findings = masked, Description = string.Join<Finding>(' ', masked) };
     }
 
-    private MigrationStatus Apply(MigrationStatus migration) => migration with
+    private MigrationStatus Apply(MigrationStatus migration)
     {
-        Description = ApplyAfterColon(migration.Description)!,
-        BlockingRecords = [.. migration.BlockingRecords.Select(record => record with { Reason = Apply(record.Reason)! })],
-    };
+        var summary = migration.Summary ?? FieldMask.Hidden;
+        var masked = MigrationStatus.Of(migration.RecordName, migration.State, summary, Apply(migration.Error));
+        return masked with { CheckedRecords = migration.CheckedRecords, BlockingRecords = [.. migration.BlockingRecords.Select(Hide)] };
+    }
 }

@@ -64,16 +64,16 @@ internal sealed class FieldMask(ISet<string> names, ErrorMask errors)
         });
     }
 
-    /// <summary>Removes the values of a record's hidden fields from a text.</summary>
-    public string? Redact(string? text, StoredEvent record)
+    /// <summary>Removes the values of the hidden fields of records or events from a text.</summary>
+    public string? Redact(string? text, params StoredEvent[] records)
     {
         var secrets = new Secrets();
-        foreach (var (name, value) in record.Fields)
+        foreach (var (name, value) in records.SelectMany(record => record.Fields))
         {
             RedactField(name, value, secrets);
         }
 
-        return RedactError(text, record.IsPartial, secrets);
+        return RedactError(text, records.Any(record => record.IsPartial), secrets);
     }
 
     /// <summary>Returns whether an operator may replace or remove a field with this value.</summary>

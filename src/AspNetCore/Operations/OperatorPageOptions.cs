@@ -36,6 +36,12 @@ public sealed class OperatorPageOptions
     public ISet<string> Records { get; } = new SortedSet<string>(StringComparer.Ordinal);
 
     /// <summary>
+    /// Gets or sets the address at which operators can read <c>docs/guides/runbooks.md</c>. Each finding then links to its section.
+    /// If null (the default), the page only names the section.
+    /// </summary>
+    public Uri? RunbooksUrl { get; set; }
+
+    /// <summary>
     /// Gets the URL to which the page appends a trace id, to link to the trace; null for no links. It comes from the
     /// setting <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
     /// </summary>

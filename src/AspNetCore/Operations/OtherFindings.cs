@@ -11,25 +11,26 @@ internal static class OtherFindings
         var jobs = scope.Instances.SelectMany(instance => instance.Jobs).Select(job => job.Name).Distinct();
         Task<IEnumerable<Finding>>[] queries =
         [
-            ReadAsync(scope, "servers", "servers", () => ExamineServersAsync(scope)),
-            .. sagas.Select(type => ReadAsync(scope, $"saga {type.Name}", "sagas", () => ExamineSagasAsync(scope, type))),
-            .. jobs.Select(name => ReadAsync(scope, $"job {name}", "jobs", () => scope.Jobs.ExamineAsync(name, scope.Aborted))),
+            ReadAsync(scope, "servers", "the servers", "servers", () => ExamineServersAsync(scope)),
+            .. sagas.Select(type => ExamineSagasAsync(scope, type)),
+            .. jobs.Select(name => ExamineJobsAsync(scope, name)),
         ];
         var ofParts = await Task.WhenAll(queries).ConfigureAwait(false);
         var findings = Finding.Distinct(ofParts.SelectMany(ofPart => ofPart));
-        return new { Items = findings.Select(finding => FindingView.Of(finding, services: [])) };
+        return new { Items = findings.Select(finding => FindingView.Of(finding, services: [], scope.Options.RunbooksUrl)) };
     }
 
     private static async Task<IEnumerable<Finding>> ReadAsync(
-        PageScope scope, string part, string view, Func<Task<IEnumerable<Finding>>> examineAsync)
+        PageScope scope, string id, string part, string view, Func<Task<IEnumerable<Finding>>> examineAsync)
     {
         try
         {
-            return await examineAsync().ConfigureAwait(false);
+            var findings = await examineAsync().ConfigureAwait(false);
+            return findings.Select(scope.Errors.Apply);
         }
         catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
-            return [ServiceFindings.OfUnreadable(part, scope.Explain(e, $"the {part}"), view)];
+            return [scope.Examine(e, id, part, view)];
         }
     }
 
@@ -40,10 +41,13 @@ internal static class OtherFindings
         return haveAllAnswered ? [] : [ServiceFindings.Outage];
     }
 
-    private static async Task<IEnumerable<Finding>> ExamineSagasAsync(PageScope scope, SagaLayout type)
-    {
-        var store = new SagaStore(scope.Store, type);
-        var stuck = await store.CountAsync(SagaStatus.Stuck, cancellationToken: scope.Aborted).ConfigureAwait(false);
-        return WorkflowFindings.Of("saga", type.Name, stuck, overdue: 0);
-    }
+    private static Task<IEnumerable<Finding>> ExamineSagasAsync(PageScope scope, SagaLayout type) => ReadAsync(
+        scope,
+        $"saga:{type.Name}",
+        $"the saga {type.Name}",
+        SagaFindings.View,
+        () => SagaFindings.ExamineAsync(new SagaStore(scope.Store, type), scope.Aborted));
+
+    private static Task<IEnumerable<Finding>> ExamineJobsAsync(PageScope scope, string name)
+        => ReadAsync(scope, $"job:{name}", $"the job {name}", "jobs", () => scope.Jobs.ExamineAsync(name, scope.Aborted));
 }

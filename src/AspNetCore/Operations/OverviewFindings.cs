@@ -8,9 +8,6 @@ internal static class OverviewFindings
     private const int MaxErrorsRead = 3;
     private const int MaxErrorLength = 200;
 
-    private static readonly string[] s_serverChecks = ["redis-coordination", "redis-server"];
-    private static readonly string[] s_libraryChecks = [.. s_serverChecks, "consumers", "sagas", "jobs", "records"];
-
     public static async Task<List<FindingView>> CollectAsync(PageScope scope, IReadOnlyList<StreamOverview> streams)
     {
         var running = scope.Instances.FindAll(instance => instance.IsRunning);
@@ -22,31 +19,40 @@ internal static class OverviewFindings
             .. misused.Select(stream => StreamFindings.OfEntriesUnderName(stream.ToStream())),
         ];
 
-        // During an outage, each check of the library only says so in its own words.
+        // An outage causes the other findings about servers, which would only distract from it.
         var isOutage = current.Contains(ServiceFindings.Outage);
         var reported = running
             .SelectMany(instance => instance.FailedChecks, (instance, check) => (instance.Service, Check: check))
-            .Where(failed => !isOutage || failed.Check.Findings is not null || !s_libraryChecks.Contains(failed.Check.Name))
-            .SelectMany(failed => failed.Check.Findings ?? [Quote(failed.Check)], (failed, finding) => (failed.Service, Finding: finding))
+            .SelectMany(failed => FindingsOf(failed.Service, failed.Check), (failed, finding) => (failed.Service, Finding: finding))
+            .Where(one => !isOutage || !IsAboutServers(one.Finding))
             .ToList();
         var reporters = reported.ToLookup(one => one.Finding.Key, one => one.Service);
         var findings = Finding.Merge(reported.Select(one => one.Finding), current);
         await AddLastErrorsAsync(scope, findings).ConfigureAwait(false);
-        return findings.ConvertAll(finding => FindingView.Of(finding, finding.IsVisibleInRedis ? [] : reporters[finding.Key]));
+        return findings.ConvertAll(
+            finding => FindingView.Of(finding, finding.IsVisibleInRedis ? [] : reporters[finding.Key], scope.Options.RunbooksUrl));
     }
+
+    private static bool IsAboutServers(Finding finding)
+        => finding.Key == ServiceFindings.Outage.Key || finding.Key.StartsWith(ServerRule.KeyPrefix, StringComparison.Ordinal);
 
     private static IEnumerable<Finding> OfServices(PageScope scope, List<InstanceReport> running)
     {
-        if (scope.Failure is not null)
+        if (scope.Problem is { } problem)
         {
-            yield return ServiceFindings.OfUnreadable("state of other instances", scope.Failure, "services");
+            yield return problem;
+        }
+
+        foreach (var instance in running.Where(instance => instance.IsSearching && scope.Problem is null))
+        {
+            yield return ServiceFindings.OfSearching(instance.Service);
         }
 
         foreach (var stopped in scope.Instances.Where(instance => !instance.IsRunning))
         {
             var groups = stopped.Groups.Except(running.SelectMany(instance => instance.Groups)).Select(own => own.Group);
             var jobs = NamesOfJobs(stopped).Except(running.SelectMany(NamesOfJobs));
-            yield return ServiceFindings.OfStopped(stopped.Service, [.. groups.Union(jobs)]);
+            yield return ServiceFindings.OfStopped(stopped.Service, [.. groups.Union(jobs)], stopped.MayEnd);
         }
 
         static IEnumerable<string> NamesOfJobs(InstanceReport instance) => instance.Jobs.Select(job => job.Name);
@@ -54,18 +60,18 @@ internal static class OverviewFindings
 
     private static IEnumerable<Finding> OfStream(PageScope scope, StreamOverview stream)
     {
-        if (stream.Error is not null)
+        if (stream.Problem is { } problem)
         {
-            var unreadable = ServiceFindings.OfUnreadable($"stream {stream.Name}", stream.Error, "events");
-            var isOutage = unreadable == ServiceFindings.Outage;
-            return [isOutage ? unreadable : unreadable with { Parameters = new() { ["stream"] = stream.Name } }];
+            return [problem == ServiceFindings.Outage ? problem : problem with { Parameters = new() { ["stream"] = stream.Name } }];
         }
 
-        var groups = stream.Groups.Select(group => IsExplainedByServices(scope, group) ? group with { Consumers = 1 } : group);
+        var limits = FindingLimits.OfObservers;
+        var ofGroups = stream.Groups.SelectMany(
+            group => IsExplainedByServices(scope, group) ? GroupFindings.OfEvents(group, limits) : GroupFindings.Of(group, limits));
         return
         [
-            .. StreamFindings.OfDeadLetters(stream.Name, stream.Dead, FindingLimits.OfObservers),
-            .. groups.SelectMany(group => GroupFindings.Of(group, FindingLimits.OfObservers)),
+            .. StreamFindings.OfDeadLetters(stream.Name, stream.Dead, limits),
+            .. ofGroups,
             .. stream.TenantFindings,
         ];
     }
@@ -78,15 +84,18 @@ internal static class OverviewFindings
         return group.State == ConsumerGroupState.NoInstance && isExplained;
     }
 
-    /// <summary>Quotes a check that has only a description: one of the application, of the servers, or of an older release.</summary>
-    private static Finding Quote(FailedCheck check)
+    /// <summary>Returns the findings of a check. One of the application or of an older release has only a description.</summary>
+    private static Finding[] FindingsOf(string service, FailedCheck check)
     {
-        var text = string.IsNullOrEmpty(check.Description) ? $"The health check {check.Name} fails." : check.Description;
-        var severity = check.IsUnhealthy ? FindingSeverity.Failure : FindingSeverity.Warning;
+        if (check.Findings is { } findings)
+        {
+            return findings;
+        }
 
-        // All instances report the same problem of Redis, but with slightly different numbers.
-        var key = string.Concat(text.Where(character => !char.IsDigit(character)));
-        return new Finding(severity, check.Name, key, text) { View = s_serverChecks.Contains(check.Name) ? "servers" : "services" };
+        var severity = check.IsUnhealthy ? FindingSeverity.Failure : FindingSeverity.Warning;
+        var text = $"The health check {check.Name} of {service} fails.";
+        var error = string.IsNullOrEmpty(check.Description) ? null : check.Description;
+        return [new Finding(severity, check.Name, $"check:{service}:{check.Name}", text) { Error = error }];
     }
 
     private static async Task AddLastErrorsAsync(PageScope scope, List<Finding> findings)

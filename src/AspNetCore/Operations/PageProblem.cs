@@ -19,11 +19,7 @@ internal sealed class PageProblem(int status, string message) : Exception(messag
     public static bool IsAboutRedis(Exception e) => e.IsRedisError() || e is PartitionException;
 
     /// <summary>Describes an exception about the state of Redis. That of an outage has hundreds of bytes of diagnostics.</summary>
-    public static string ReasonOf(Exception e)
-    {
-        var isUnreachable = RedisFailure.IsOutage(e) && RedisFailure.Of(e) != RedisFailureKind.Final;
-        return isUnreachable ? "Redis is unavailable." : e.Message;
-    }
+    public static string ReasonOf(Exception e) => ServiceFindings.IsOutage(e) ? ServiceFindings.Outage.Text : e.Message;
 
     /// <summary>Tells an operator what has become of an action that an exception about the state of Redis has ended.</summary>
     public static string OutcomeOf(Exception e) => RedisFailure.ImpliesNotApplied(e)

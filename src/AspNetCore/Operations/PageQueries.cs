@@ -36,10 +36,11 @@ internal static class PageQueries
             User = scope.UserName,
             scope.MayAct,
             scope.Options.TraceUrl,
-            scope.Instances,
+            Instances = await BlockingRecordMask.ApplyAsync(scope).ConfigureAwait(false),
             InstancesError = scope.Failure,
             scope.Standby,
             Streams = streams,
+            Sagas = SagaLayout.ReportedBy(scope.Instances).Select(type => type.Name),
             Findings = findings,
         };
     }

@@ -43,7 +43,10 @@ internal sealed class PageScope(
     /// <summary>
     /// Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.
     /// </summary>
-    public string? Failure { get; private set; } = reporter.Failure;
+    public Finding? Problem { get; private set; } = reporter.Failure;
+
+    /// <summary>Gets the text of <see cref="Problem"/>.</summary>
+    public string? Failure => Problem?.Description;
 
     /// <summary>Gets the names of the regions if the other one is active; otherwise, null.</summary>
     public StandbyRole? Standby { get; } = redis.Deployment.Guard?.Standby;
@@ -77,6 +80,7 @@ internal sealed class PageScope(
     public async Task ReadReportsAsync()
     {
         Instances = Instances.ConvertAll(Errors.Apply);
+        Problem = Problem is null ? null : Errors.Apply(Problem);
         if (Standby is not null)
         {
             return;
@@ -100,7 +104,7 @@ internal sealed class PageScope(
         {
             // The page can still show this instance's health checks, which describe the outage.
             _readFailure = e;
-            Failure = HealthProblem.Of(e, e.Message);
+            Problem = Examine(e, "instances", "the state of other instances", "services");
         }
 
         var streams = Instances
@@ -158,17 +162,36 @@ internal sealed class PageScope(
     {
         if (!PageProblem.IsAboutRedis(failure))
         {
-            return Errors.Apply($"{failure.GetType().Name}: {failure.Message}")!;
+            return Errors.Apply(Finding.ErrorOf(failure))!;
         }
 
         if (!PermissionDenied.Is(failure))
         {
-            return HealthProblem.Of(failure, failure.Message);
+            return PageProblem.ReasonOf(failure);
         }
 
         var user = redis.Deployment.UserKeys.User;
         permissionLog.Add(user, part);
         return $"The Redis user {user} lacks a permission for {part}. {failure.Message}";
+    }
+
+    /// <summary>Does the same as <see cref="Explain"/>, but returns a finding.</summary>
+    /// <param name="failure">The exception.</param>
+    /// <param name="id">The part in the finding's key, such as "job:reminders".</param>
+    /// <param name="part">The part, such as "the job reminders".</param>
+    /// <param name="view">The view that shows the part.</param>
+    public Finding Examine(Exception failure, string id, string part, string view)
+    {
+        if (ServiceFindings.IsOutage(failure))
+        {
+            return ServiceFindings.Outage;
+        }
+
+        return new Finding(FindingSeverity.Failure, "Unavailable", $"unreadable:{id}", $"The page cannot read {part}.")
+        {
+            Error = Explain(failure, part),
+            View = view,
+        };
     }
 
     /// <summary>Adds a failed check if the service keeps crashing. Each new instance would otherwise look healthy.</summary>
@@ -180,7 +203,8 @@ internal sealed class PageScope(
             return instance;
         }
 
-        var check = new FailedCheck("crashes", $"{crashes} instances of {instance.Service} have recently crashed in their first seconds.");
+        var text = $"{crashes} instances of {instance.Service} have recently crashed in their first seconds.";
+        var check = FailedCheck.Of("crashes", new Finding(FindingSeverity.Warning, "Crashing", $"crashes:{instance.Service}", text));
         return instance with { FailedChecks = [.. instance.FailedChecks, check] };
     }
 

@@ -140,8 +140,8 @@ internal static class SagaPage
             Saga = Summarize(saga),
             IdempotencyKey = saga.Step is null ? null : saga.Record.IdempotencyKey,
             Error = scope.Errors.Apply(Redact(saga.Error)),
-            UndoReason = scope.Errors.Apply(Redact(saga.UndoReason)),
-            Timeline = saga.Timeline.Select(entry => entry with { Text = scope.Errors.ApplyAfterColon(Redact(entry.Text))! }),
+            UndoReason = scope.Errors.ApplyToReason(Redact(saga.UndoReason)),
+            Timeline = saga.Timeline.Select(entry => scope.Errors.Apply(entry with { Text = Redact(entry.Text)! })),
             State = scope.Options.Records.Contains(name) ? scope.Mask.Apply(state).Fields : null,
         };
 

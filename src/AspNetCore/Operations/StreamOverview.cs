@@ -8,7 +8,10 @@ internal sealed record StreamOverview(string Name)
 {
     private const int MaxKeys = 10;
 
-    public string? Error { get; private init; }
+    [JsonIgnore]
+    public Finding? Problem { get; private init; }
+
+    public string? Error => Problem?.Error ?? Problem?.Text;
 
     /// <summary>Gets the name of the saga type whose messages the stream has; null for a stream of the application.</summary>
     public string? Saga { get; private init; }
@@ -73,7 +76,7 @@ internal sealed record StreamOverview(string Name)
         catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
             // A failed shard or a missing permission must not hide the other streams.
-            return new StreamOverview(name) { Error = scope.Explain(e, $"the stream {name}") };
+            return new StreamOverview(name) { Problem = scope.Examine(e, $"stream:{name}", $"the stream {name}", "events") };
         }
     }
 

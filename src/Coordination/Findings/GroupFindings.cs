@@ -10,6 +10,9 @@ internal static class GroupFindings
 
     private static readonly TimeSpan s_maxUnnoticedDelay = TimeSpan.FromSeconds(10);
 
+    // describe-group.lua reports this wait for a paused tenant.
+    private static readonly TimeSpan s_waitOfPause = TimeSpan.FromDays(365);
+
     // With a short retention, the restart of a service must not make its group seem forgotten.
     private static readonly TimeSpan s_minForgottenPeriod = TimeSpan.FromSeconds(30);
 
@@ -17,19 +20,20 @@ internal static class GroupFindings
     {
         { Consumers: 0, MayRest: true } => ConsumerGroupState.Unused,
         { Consumers: 0, IsExternal: false } => ConsumerGroupState.NoInstance,
-        { IsPaused: true } => ConsumerGroupState.Paused,
-        _ when group.SilentFor > s_maxUnnoticedDelay => ConsumerGroupState.NotReading,
-        _ when group.Lag > MaxUnnoticedLag || group.OldestPendingAge > s_maxUnnoticedDelay => ConsumerGroupState.Delayed,
-        { Lag: 0, Pending: 0 } => ConsumerGroupState.UpToDate,
-        _ => ConsumerGroupState.Working,
+        _ => ProgressOf(group),
     };
 
     /// <summary>Returns the findings about a group, without the dead letters, which belong to its stream.</summary>
-    public static IEnumerable<Finding> Of(ConsumerGroupStatus group, FindingLimits limits)
+    public static IEnumerable<Finding> Of(ConsumerGroupStatus group, FindingLimits limits) => StateOf(group) switch
     {
-        Finding?[] findings = [OfProgress(group, limits), OfLosses(group)];
-        return findings.OfType<Finding>();
-    }
+        ConsumerGroupState.Unused => OfLosses(group),
+        ConsumerGroupState.NoInstance => [OfMissingInstance(group), .. OfLosses(group)],
+        _ => OfEvents(group, limits),
+    };
+
+    /// <summary>Returns the findings about a group's events, whichever instances it has.</summary>
+    public static IEnumerable<Finding> OfEvents(ConsumerGroupStatus group, FindingLimits limits)
+        => OfProgress(group, limits) is { } progress ? [progress, .. OfLosses(group)] : OfLosses(group);
 
     /// <summary>Returns the finding about a group that no service runs any more; null if no work is left in it.</summary>
     public static Finding? OfRetired(ConsumerGroupStatus group)
@@ -40,12 +44,11 @@ internal static class GroupFindings
             return null;
         }
 
-        var text = $"The group '{group.Group}' of {group.Stream} has waiting events or overdue timers, but no service runs it any more.";
+        var text = $"{SubjectOf(group)} has {Waiting(group.Lag + group.Pending)}, but no service runs it any more.";
         return About(group, Failure, "Stranded work", text) with
         {
-            Remedy = "A release may have renamed the event or the group. To handle this work, add the old event class and its "
-                + "handler again. If the new name has no events yet, you can instead give the new class the old Name with ConfigureEvent. "
-                + "To abandon it, delete the group with IConsumerGroups.DeleteAsync.",
+            Remedy = "To handle them, add its handler again, or switch it on. "
+                + $"To abandon them, remove the group with IConsumerGroups.DeleteAsync(\"{group.Stream}\", \"{group.Group}\").",
             Runbook = "stranded-work",
             IsVisibleInRedis = false,
         };
@@ -80,7 +83,7 @@ internal static class GroupFindings
         // A pause or a hold applies to all streams of the group.
         var subject = $"The tenant {tenant} of the group {group.Group}";
         var text = isPaused ? $"{subject} is paused." : $"{subject} is held for another {Format(heldFor)}.";
-        return new Finding(Notice, isPaused ? "Paused tenant" : "Held tenant", subject, text)
+        return new Finding(Notice, isPaused ? "Paused tenant" : "Held tenant", $"tenant:{group.Group}:{tenant}", text)
         {
             Remedy = isPaused ? "Its events wait until you resume it." : HoldRemedy,
             Runbook = "paused-work",
@@ -92,14 +95,28 @@ internal static class GroupFindings
 
     public static bool IsHeld(TimeSpan? heldFor) => heldFor > s_maxUnnoticedDelay;
 
+    private static ConsumerGroupState ProgressOf(ConsumerGroupStatus group) => group switch
+    {
+        { IsPaused: true } => ConsumerGroupState.Paused,
+        _ when group.SilentFor > s_maxUnnoticedDelay => ConsumerGroupState.NotReading,
+        _ when group.Lag > MaxUnnoticedLag || group.OldestPendingAge > s_maxUnnoticedDelay => ConsumerGroupState.Delayed,
+        { Lag: 0, Pending: 0 } => ConsumerGroupState.UpToDate,
+        _ => ConsumerGroupState.Working,
+    };
+
+    private static Finding OfMissingInstance(ConsumerGroupStatus group)
+    {
+        var text = $"{SubjectOf(group)} has no running instance, and {Waiting(group.Lag)}.";
+        var finding = About(group, Failure, "No running instance", text);
+        return finding with { Remedy = "Start its service, or delete the group if it is no longer used." };
+    }
+
     private static Finding? OfProgress(ConsumerGroupStatus group, FindingLimits limits)
     {
         var subject = SubjectOf(group);
-        var waiting = group.Lag is { } lag ? $"{Finding.Count(lag, "event")} waiting" : "many events waiting";
-        return StateOf(group) switch
+        var waiting = Waiting(group.Lag);
+        return ProgressOf(group) switch
         {
-            ConsumerGroupState.Unused => null,
-            ConsumerGroupState.NoInstance => DescribeMissingInstance(),
             ConsumerGroupState.Paused => DescribePause(),
             _ when group.SilentFor > limits.MaxSilence => DescribeSilence(Failure),
             _ when group.Lag > limits.MaxLag || group.OldestPendingAge > limits.MaxPendingAge => DescribeDelay(Warning),
@@ -108,12 +125,6 @@ internal static class GroupFindings
             ConsumerGroupState.Delayed => DescribeDelay(Notice),
             _ => null,
         };
-
-        Finding DescribeMissingInstance()
-        {
-            var finding = About(group, Failure, "No running instance", $"{subject} has no running instance, and {waiting}.");
-            return finding with { Remedy = "Start its service, or delete the group if it is no longer used." };
-        }
 
         Finding DescribePause()
         {
@@ -147,9 +158,7 @@ internal static class GroupFindings
 
             var finding = About(group, severity, "Delayed", $"{subject} is delayed, with {waiting}.") with
             {
-                Remedy = IsHeld(group.LongestTenantWait)
-                    ? "It has a paused or held tenant. If the waiting events belong to that tenant, resume it to end their wait."
-                    : "If this lasts, look for failing handlers, or start more instances.",
+                Remedy = AdviseOnDelay(group.LongestTenantWait),
                 IsVisibleInRedis = severity == Notice,
             };
             if (group is not { Pending: > 0, OldestPendingAge: { } age })
@@ -162,17 +171,28 @@ internal static class GroupFindings
         }
     }
 
-    private static Finding? OfLosses(ConsumerGroupStatus group)
+    private static string AdviseOnDelay(TimeSpan? tenantWait)
+    {
+        if (tenantWait is not { } wait || !IsHeld(wait))
+        {
+            return "If this lasts, look for failing handlers, or start more instances.";
+        }
+
+        var cause = wait >= s_waitOfPause ? "It has a paused tenant." : $"It holds a tenant for another {Format(wait)}.";
+        return $"{cause} If the waiting events belong to that tenant, resume it to end their wait.";
+    }
+
+    private static IEnumerable<Finding> OfLosses(ConsumerGroupStatus group)
     {
         if (group.LostEntries == 0)
         {
-            return null;
+            yield break;
         }
 
         var text = $"{SubjectOf(group)} has lost at least {Finding.Count(group.LostEntries, "event")}.";
-        return About(group, Failure, "Lost events", text) with
+        yield return About(group, Failure, "Lost events", text) with
         {
-            Key = $"{SubjectOf(group)}: losses",
+            Key = $"lost-events:{group.Stream}:{group.Group}",
             Remedy = "Find the client that uses MAXLEN, XTRIM or XDEL on this stream.",
             Runbook = "lost-events",
             Parameters = EventsOf(group, "done"),
@@ -181,7 +201,7 @@ internal static class GroupFindings
 
     private static Finding About(ConsumerGroupStatus group, FindingSeverity severity, string title, string text)
     {
-        return new Finding(severity, title, SubjectOf(group), text)
+        return new Finding(severity, title, $"group:{group.Stream}:{group.Group}", text)
         {
             Runbook = "stream-lag",
             View = "events",
@@ -194,6 +214,8 @@ internal static class GroupFindings
         => new() { ["state"] = state, ["stream"] = group.Stream, ["group"] = group.Group };
 
     private static string SubjectOf(ConsumerGroupStatus group) => $"The group {group.Group} of {group.Stream}";
+
+    private static string Waiting(long? count) => count is { } known ? $"{Finding.Count(known, "event")} waiting" : "many events waiting";
 
     private static string Format(TimeSpan time) => time.TotalMinutes < 2 ? $"{time.TotalSeconds:0} s" : $"{time.TotalMinutes:0} min";
 }

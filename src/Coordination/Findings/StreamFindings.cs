@@ -12,7 +12,7 @@ internal static class StreamFindings
 
         var severity = count > limits.MaxDeadLetters ? FindingSeverity.Failure : FindingSeverity.Notice;
         var text = $"The stream {stream} has {Finding.Count(count, "dead letter")}.";
-        yield return new Finding(severity, "Dead letters", $"The dead letters of {stream}", text)
+        yield return new Finding(severity, "Dead letters", $"dead-letters:{stream}", text)
         {
             Remedy = "Fix the cause, and then requeue or delete the events.",
             Runbook = "dead-letters",
@@ -28,7 +28,7 @@ internal static class StreamFindings
         var parts = stream.Parts;
         var keys = parts.Count == 1 ? $"the key {parts[0].Key}" : $"the keys {parts[0].Key} to {parts[^1].Key}";
         var text = $"The key {stream.Name} has entries that no handler reads, because it is only the name of the stream.";
-        return new Finding(FindingSeverity.Warning, "Wrong key", $"The key {stream.Name}", text)
+        return new Finding(FindingSeverity.Warning, "Wrong key", $"wrong-key:{stream.Name}", text)
         {
             Remedy = $"Append them to {keys} instead, and then delete the key {stream.Name}.",
             View = "events",

@@ -219,7 +219,17 @@ internal sealed class DeploymentRoot
         Clock,
         _application.GetService<IHostApplicationLifetime>(),
         _application.GetService<IHostEnvironment>(),
-        _application.GetService<HealthProbe>());
+        _application.GetService<HealthProbe>())
+    {
+        HasEndpoints = HasWebServer(),
+    };
+
+    private bool HasWebServer()
+    {
+        // This package does not depend on ASP.NET Core.
+        var server = Type.GetType("Microsoft.AspNetCore.Hosting.Server.IServer, Microsoft.AspNetCore.Hosting.Server.Abstractions");
+        return server is not null && _application.GetService<IServiceProviderIsService>()?.IsService(server) != false;
+    }
 
     private ServiceName CreateServiceName()
     {

@@ -85,8 +85,8 @@ internal sealed class NodeDisplay(RedisDeploymentResource deployment, RedisNode 
 
     private static List<string> FindProblems(ServerReading server)
     {
-        var findings = ServerRule.Examine(new DeploymentFacts([server], s_limits));
-        return [.. findings.SelectMany(finding => finding.Problems).Select(problem => problem.Description)];
+        var facts = new DeploymentFacts([server], s_limits);
+        return [.. ServerRule.All.SelectMany(rule => rule.ListProblems(facts)).Select(problem => problem.Description)];
     }
 
     private IEnumerable<ResourcePropertySnapshot> SentinelProperties(RedisNodeReport report)

@@ -33,10 +33,10 @@ internal sealed class SagaRow : StatusRow
 
         IsHidden = _stores.Length == 0;
         Figures = $"running {running}, waiting {waiting}, undoing {undoing}, stuck {stuck.Sum()}";
-        var current = _stores.Zip(stuck, (one, count) => WorkflowFindings.Of("saga", one.Type.Name, count, overdue: 0));
+        var current = _stores.Zip(stuck, (one, count) => SagaFindings.OfStuck(one.Type, count));
 
         // Only the services know the time limits of their steps, so only they can find overdue sagas.
-        var reported = reports.SelectMany(report => report.ListFindings()).Where(finding => finding.View == "sagas");
+        var reported = reports.SelectMany(report => report.ListFindings()).Where(finding => finding.View == SagaFindings.View);
         Show(Finding.Merge(reported, current.SelectMany(findings => findings)));
 
         Task<long[]> CountByTypeAsync(SagaStatus status)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Regions;
@@ -29,13 +30,13 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
 
         if (agent.Attention is { } problem)
         {
-            return Task.FromResult(HealthCheckResult.Degraded(problem, data: data));
+            return Task.FromResult(Degraded("attention", problem));
         }
 
         if (agent.Problem is { } reason)
         {
             var failure = $"The agent of {options.Name} cannot do its job: {reason}";
-            return Task.FromResult(HealthCheckResult.Degraded(failure, data: data));
+            return Task.FromResult(Degraded("failing", failure));
         }
 
         var description = agent.IsActive ? $"{options.Name} is active." : $"{options.Name} is a standby.";
@@ -45,5 +46,11 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
         }
 
         return Task.FromResult(HealthCheckResult.Healthy(description, data));
+
+        HealthCheckResult Degraded(string kind, string text)
+        {
+            var finding = new Finding(FindingSeverity.Warning, "Agent", $"agent-{kind}:{options.Name}", text) { View = "servers" };
+            return HealthCheckResult.Degraded(text, data: new HealthFindings([finding], data));
+        }
     }
 }

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Regions;
@@ -22,13 +23,17 @@ internal sealed class RegionHealthCheck(RegionMonitor monitor) : IHealthCheck
         };
         return Task.FromResult(state switch
         {
-            null or { IsReached: false, IsActive: false } => Failed($"No server in region {monitor.Region} responds."),
+            null or { IsReached: false, IsActive: false } => Failed("silent", $"No server in region {monitor.Region} responds."),
             { IsActive: true } => HealthCheckResult.Healthy($"Region {monitor.Region} is active.", data),
             { IsStandby: true } => HealthCheckResult.Healthy($"Region {monitor.Region} is a standby; {state.ActiveRegion} is active.", data),
-            { ActiveRegion: null } => Failed("No region has been active yet."),
-            _ => Failed($"Region {monitor.Region} was last active, but its write permit has expired."),
+            { ActiveRegion: null } => Failed("never-active", "No region has been active yet."),
+            _ => Failed("expired", $"Region {monitor.Region} was last active, but its write permit has expired."),
         });
 
-        HealthCheckResult Failed(string reason) => new(context.Registration.FailureStatus, reason, data: data);
+        HealthCheckResult Failed(string kind, string text)
+        {
+            var finding = new Finding(FindingSeverity.Failure, "Region", $"region-{kind}:{monitor.Region}", text) { View = "servers" };
+            return new(context.Registration.FailureStatus, text, data: new HealthFindings([finding], data));
+        }
     }
 }

@@ -3,11 +3,26 @@ namespace AspireRedis.Coordination;
 /// <summary>Describes a type of saga to programs that lack its classes, such as the page for operators.</summary>
 internal sealed record SagaLayout(string Name, Partitions? Partitions, IReadOnlyList<string> Steps)
 {
-    /// <summary>Returns the sagas that instances have reported. A name appears once for each instance that has it.</summary>
-    public static IEnumerable<SagaLayout> ReportedBy(IEnumerable<InstanceReport> instances)
-        => instances.SelectMany(instance => instance.Extensions).Select(saga => new SagaLayout(saga.Name, saga.Partitions, saga.Steps));
+    private const string StreamPrefix = "saga:";
 
-    public static string StreamOf(string name) => $"saga:{name}";
+    /// <summary>Gets a value indicating whether only an earlier release has declared the type, so that its steps are unknown.</summary>
+    public bool IsFormer { get; private init; }
+
+    /// <summary>Returns the sagas that instances have reported. A name appears once for each instance that has or once had it.</summary>
+    public static IEnumerable<SagaLayout> ReportedBy(IEnumerable<InstanceReport> instances)
+    {
+        var declared = instances.SelectMany(instance => instance.Extensions).ToList();
+        var former = OfFormerGroups(instances.SelectMany(instance => instance.FormerGroups ?? []))
+            .Where(type => !declared.Exists(saga => saga.Name == type.Name && saga.Steps.Count > 0));
+        return former.Concat(declared.Select(saga => new SagaLayout(saga.Name, saga.Partitions, saga.Steps)));
+    }
+
+    /// <summary>Returns the sagas among the groups that a service no longer runs.</summary>
+    public static IEnumerable<SagaLayout> OfFormerGroups(IEnumerable<KnownGroup> groups) => groups
+        .Where(group => group.Stream.Name.StartsWith(StreamPrefix, StringComparison.Ordinal))
+        .Select(group => new SagaLayout(group.Stream.Name[StreamPrefix.Length..], group.Stream.Partitions, Steps: []) { IsFormer = true });
+
+    public static string StreamOf(string name) => StreamPrefix + name;
 
     public static string GroupOf(string name) => $"saga-{name}";
 

@@ -91,12 +91,12 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
         if (saga.Cancellation == CancellationStatus.TooLate)
         {
-            Note($"A cancellation came too late: {saga.CancellationReason}");
+            Note("A cancellation came too late", saga.CancellationReason);
         }
         else if (saga.Cancellation == CancellationStatus.Waiting)
         {
             var awaited = _undo.HasPassedPivot ? "the end of the round" : "the outcome of the step";
-            Note($"A cancellation waits for {awaited}: {saga.CancellationReason}");
+            Note($"A cancellation waits for {awaited}", saga.CancellationReason);
         }
     }
 
@@ -200,7 +200,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     public void Recover(string heading, string error, Next next, string? cancellation)
     {
         AssumeBegun();
-        Note($"{heading}: {error}");
+        Note(heading, error);
         if (next.FailureReason is { } reason)
         {
             Fail("Failed", reason);
@@ -254,14 +254,14 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         else if (!attempt.HasCalledStep)
         {
             // Middleware has a count of its own, so that the step still has all its attempts after a rollback.
-            Note($"Middleware has failed: {attempt.Error}");
+            Note("Middleware has failed", attempt.Error);
             saga.Error = SagaRecord.Shorten(attempt.Error);
             saga.Obstacles++;
             RunAfter(delay);
         }
         else if (outcome == EntryOutcome.Failed)
         {
-            Note($"{AttemptHeading}: {attempt.Error}");
+            Note(AttemptHeading, attempt.Error);
             saga.Error = SagaRecord.Shorten(attempt.Error);
             saga.MaxAttempts = Retries.MaxAttempts;
             saga.Failures++;
@@ -355,7 +355,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
         if (saga.Status is null)
         {
-            Note($"Cancelled before the start: {reason}");
+            Note("Cancelled before the start", reason);
             saga.UndoReason = saga.CancellationReason;
             ContinueAfter(definition.RetentionPeriod);
         }
@@ -412,7 +412,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
             Note($"The abort leaves {string.Join(", ", unfinished)} unfinished.");
         }
 
-        BeginUndo("Aborted", "An operator has aborted the saga.");
+        BeginUndo("Aborted", SagaNotes.Aborted);
     }
 
     public void Retry()
@@ -461,6 +461,8 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
     private void Note(string text) => saga.Note(now, text);
 
+    private void Note(string heading, string? quote) => Note(SagaNotes.Quoting(heading, quote));
+
     /// <summary>Notes an attempt of the current step that may have had an effect.</summary>
     private void AssumeBegun()
     {
@@ -482,7 +484,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         // The slow retries must not push the history out of the timeline.
         if (saga.Status != SagaStatus.Stuck || !isRetried)
         {
-            Note($"{heading}: {error}");
+            Note(heading, error);
             Note(isRetried ? "Stuck. The saga keeps trying at a slow rate." : "Stuck. An operator must retry, skip or abort.");
         }
 
@@ -520,7 +522,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
     private void BeginUndo(string heading, string reason)
     {
-        Note($"{heading}: {reason}");
+        Note(heading, reason);
         saga.UndoReason = SagaRecord.Shorten(reason);
         Enter(saga.Undos.LastOrDefault()?.Step);
     }
@@ -571,7 +573,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         saga.Done.Clear();
         saga.FinalSteps.Clear();
         var unconsumed = saga.SignalCount;
-        Note(unconsumed == 0 ? $"{saga.Status}." : $"{saga.Status}. Unconsumed signals are discarded: {unconsumed}.");
+        Note(unconsumed == 0 ? $"{saga.Status}." : $"{saga.Status}. Discarded {Finding.Count(unconsumed, "unconsumed signal")}.");
         ContinueAfter(definition.RetentionPeriod);
     }
 

@@ -14,7 +14,6 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
 
     private const int PageSize = 50;
     private const int IdsPerRead = 1000;
-    private const string CancelledByOperator = "An operator has cancelled the saga.";
 
     // The message of a cancellation deletes its flag. This time matters only if someone deletes the message.
     private static readonly TimeSpan s_maxFlagAge = TimeSpan.FromDays(30);
@@ -72,7 +71,7 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
         {
             if (repair == SagaRepair.Cancel)
             {
-                Cancel(tx, id, CancelledByOperator);
+                Cancel(tx, id, SagaNotes.Cancelled);
                 return;
             }
 

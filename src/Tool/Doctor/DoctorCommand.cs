@@ -77,17 +77,17 @@ internal static class DoctorCommand
         CancellationToken cancellationToken)
     {
         var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
-        var findings = ServerRule.Examine(deployment.Facts);
+        var broken = ServerRule.BrokenBy(deployment.Facts);
         var products = deployment.Facts.Servers.Select(server => server.Product).Distinct();
         var advice = products.Select(VersionAdvice.For).OfType<string>().ToList();
         var json = new
         {
             Deployment = deployment.Describe(),
-            Findings = findings.Select(f => new { f.Rule.Id, f.Problems, f.Rule.Advice }),
+            Findings = broken.Select(rule => new { rule.Id, Problems = rule.ListProblems(deployment.Facts), rule.Advice }),
             Advice = advice,
             deployment.NotExamined,
         };
-        parse.Write(json, Report.Of(deployment, findings, advice));
-        return findings.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
+        parse.Write(json, Report.Of(deployment, broken, advice));
+        return broken.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 }

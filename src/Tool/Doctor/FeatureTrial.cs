@@ -69,7 +69,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         foreach (var primary in deployment.Primaries)
         {
             var findings = await examiner.ExamineAsync(primary, token);
-            var obstacles = findings.FindAll(finding => finding.Rule.Level == RuleLevel.RefusesStart);
+            var obstacles = findings.FindAll(finding => finding.Severity == FindingSeverity.Failure);
             Expect(obstacles is [], string.Join(' ', obstacles));
         }
 

@@ -6,21 +6,21 @@ namespace AspireRedis.Tool.Doctor;
 /// <summary>Formats findings and rules as text.</summary>
 internal static class Report
 {
-    public static string Of(Deployment deployment, IReadOnlyList<ServerFinding> findings, IEnumerable<string> advice)
+    public static string Of(Deployment deployment, IReadOnlyList<ServerRule> broken, IEnumerable<string> advice)
     {
         List<string> lines = [deployment.Describe(), ""];
-        foreach (var (rule, problems) in findings)
+        foreach (var rule in broken)
         {
             lines.Add(rule.Id);
-            lines.AddRange(problems.Select(problem => $"  {problem}"));
+            lines.AddRange(rule.ListProblems(deployment.Facts).Select(problem => $"  {problem}"));
             lines.Add($"  -> {rule.Advice}{EffectOf(rule)}\n");
         }
 
         lines.AddRange(advice.Select(text => $"Advice: {text}"));
         lines.AddRange(deployment.NotExamined.Select(part => $"Not examined: {part}"));
-        lines.Add(findings.Count == 0
+        lines.Add(broken.Count == 0
             ? "No problems found."
-            : $"Problems: {findings.Count}. CONFIG SET changes last until a restart. CONFIG REWRITE saves them.");
+            : $"Problems: {broken.Count}. CONFIG SET changes last until a restart. CONFIG REWRITE saves them.");
         return string.Join('\n', lines);
     }
 

@@ -12,10 +12,10 @@ namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
 public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Theory]
-    [InlineData("lag", "Consumer:Health:MaxLag", "4", "has 5 events waiting")]
-    [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has not finished an event")]
+    [InlineData("lag", "Consumer:Health:MaxLag", "4", @"^Warning group:lag:g \(.*\b5\)")]
+    [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", @"^Warning group:age:g \(\d+ \d+\)")]
     public async Task Health_is_degraded_when_consumer_lag_exceeds_the_limit(
-        string stream, string limit, string value, string complaint)
+        string stream, string limit, string value, string finding)
     {
         await using var app = await ConnectAsync(stream, (limit, value));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -26,7 +26,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         {
             var entry = await CheckAsync(app);
             Assert.Equal(HealthStatus.Degraded, entry.Status);
-            Assert.Contains(complaint, entry.Description, StringComparison.Ordinal);
+            Assert.Matches(finding, entry.Data.Findings());
         }, "the health check reports Degraded");
     }
 
@@ -42,7 +42,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         {
             var entry = await CheckAsync(app);
             Assert.Equal(HealthStatus.Degraded, entry.Status);
-            Assert.Contains("The group g of silence has 5 events waiting, but no instance reads.", entry.Description, StringComparison.Ordinal);
+            Assert.Contains("Failure group:silence:g (5)", entry.Data.Findings(), StringComparison.Ordinal);
         }, "the health check reports Degraded");
     }
 
@@ -58,7 +58,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
 
         await database.StreamAddAsync("dead:{default}:dead", "a", "b");
 
-        Assert.Contains("has 1 dead letter.", (await CheckAsync(strict)).Description, StringComparison.Ordinal);
+        Assert.Matches(@"Failure dead-letters:\S+ \(1\)", (await CheckAsync(strict)).Data.Findings());
         Assert.Equal(HealthStatus.Degraded, (await CheckAsync(strict)).Status);
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(tolerant)).Status);
     }
@@ -77,7 +77,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         await Eventually.TrueAsync(async () => (await CheckAsync(app)).Status == HealthStatus.Degraded, "the health is degraded");
 
         var entry = await CheckAsync(app);
-        Assert.Matches("^The group g of parts .* has 10 events waiting", entry.Description);
+        Assert.Matches(@"^Warning group:parts:g \(.*\b10\)", entry.Data.Findings());
     }
 
     [Fact]

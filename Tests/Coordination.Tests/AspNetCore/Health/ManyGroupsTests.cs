@@ -43,7 +43,7 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
 
         await host.Events.PublishAsync(new Numbered(1));
         await Eventually.TrueAsync(async () => await CountIdleGroupsAsync() == Groups, "all groups have caught up");
-        await host.UntilHealthAsync("consumers", HealthStatus.Degraded, "dead letter");
+        await host.UntilHealthAsync("consumers", HealthStatus.Degraded, "Failure dead-letters:");
         await _client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
         var watch = Stopwatch.StartNew();
 
@@ -82,7 +82,7 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
                 var before = await _client.CallsAsync("evalsha");
                 var report = await health.CheckHealthAsync(check => check.Name == "consumers");
 
-                Assert.Contains("16 events waiting", report.Entries["consumers"].Description, StringComparison.Ordinal);
+                Assert.Matches(@"group:\S+ \(.*\b16\)", report.Entries["consumers"].Data.Findings());
                 Assert.Equal(groups * Partitions, await _client.CallsAsync("evalsha") - before);
             },
             "a check runs one script for each group and partition");

@@ -20,13 +20,13 @@ public sealed class SentinelHealthTests
         await ReportsAsync(HealthStatus.Healthy, "1 replica and 3 Sentinels");
 
         own.Redis[own.Redis.Topology.Replicas[0]].Kill();
-        await ReportsAsync(HealthStatus.Degraded, "has no replica");
+        await ReportsAsync(HealthStatus.Degraded, "Warning server:no-replica");
         await own.Redis[own.Redis.Topology.Replicas[0]].StartAsync();
         await ReportsAsync(HealthStatus.Healthy, "1 replica");
 
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
         await replica.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "0");
-        await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
+        await ReportsAsync(HealthStatus.Degraded, "Warning server:no-failover");
         await replica.RestartAsync();
         await ReportsAsync(HealthStatus.Healthy, "1 replica");
 
@@ -34,13 +34,14 @@ public sealed class SentinelHealthTests
         {
             own.Redis[sentinel].Kill();
         }
-        await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
+        await ReportsAsync(HealthStatus.Degraded, "Warning server:no-failover");
         await host.StopAsync();
 
         Task ReportsAsync(HealthStatus status, string description) => Eventually.HoldsAsync(async () =>
         {
             var entry = (await health.CheckHealthAsync(check => check.Name == "redis-coordination")).Entries["redis-coordination"];
-            Assert.Contains(description, entry.Description, StringComparison.Ordinal);
+            var shown = status == HealthStatus.Healthy ? entry.Description : entry.Data.Findings();
+            Assert.Contains(description, shown, StringComparison.Ordinal);
             Assert.Equal(status, entry.Status);
         }, description, TimeSpan.FromSeconds(60));
     }

@@ -27,33 +27,33 @@ public sealed class ServerHealthTests
         Assert.Equal((HealthStatus.Healthy, null), (healthy.Status, healthy.Description));
 
         await database.StringSetAsync("large", new string('a', 5_000_000));
-        await FoundAsync("of memory", LimitAsync);
+        await FoundAsync("low-memory", LimitAsync);
 
         await SetAsync("maxmemory-policy", "allkeys-lru");
         // The limit is smaller than the large value, so Redis must evict that value.
         await SetAsync("maxmemory", "4mb");
-        await FoundAsync("deletes keys because its memory is full");
+        await FoundAsync("evicted-keys");
         await SetAsync("maxmemory", "1gb");
 
         await SetAsync("maxclients", "1");
         using (var refused = new TcpClient())
         {
             await refused.ConnectAsync(own.Server.Node.Host, own.Server.Node.Port);
-            await FoundAsync("rejects connections");
+            await FoundAsync("connections");
         }
         await SetAsync("maxclients", "10000");
 
         limits.MinFreeDisk = long.MaxValue;
-        await FoundAsync("left on its disk");
+        await FoundAsync("disk-space");
 
         own.Redis[own.Redis.Topology.Replicas[0]].Kill();
-        await FoundAsync("has 0 of 1 replicas");
+        await FoundAsync("replica-behind (0 1)");
 
         // With "appendfsync always", the server would exit instead.
         await SetAsync("appendfsync", "everysec");
         DiskLimit.Fill(own.Server.ProcessId);
         await database.StringSetAsync("beyond", new string('a', 100_000));
-        await FoundAsync("cannot write to its disk (aof)");
+        await FoundAsync("disk-failure");
         DiskLimit.Free(own.Server.ProcessId);
         await host.StopAsync();
 
@@ -72,7 +72,7 @@ public sealed class ServerHealthTests
             await monitor.RefreshAsync(default);
             var entry = await CheckAsync(host);
             Assert.Equal(HealthStatus.Degraded, entry.Status);
-            Assert.Contains(problem, entry.Description, StringComparison.Ordinal);
+            Assert.Contains($"Warning server:{problem}", entry.Data.Findings(), StringComparison.Ordinal);
         }, problem);
     }
 
@@ -88,7 +88,7 @@ public sealed class ServerHealthTests
         }
         await using var host = await TestHost.StartAsync(own.ConnectionString + login);
 
-        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "is the primary, and has replica-priority 100");
+        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "Warning server:former-primary (100)");
 
         await own.Redis.UpdatePrioritiesAsync();
         await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
@@ -131,7 +131,7 @@ public sealed class ServerHealthTests
         configuration.Reload();
         configuration.Reload();
 
-        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, change);
+        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "Warning changed-address", change);
         Assert.DoesNotContain("secret", Assert.Single(host.Log.Of(typeof(AddressWatch).FullName!)), StringComparison.Ordinal);
         Assert.NotEqual("secret", host.Get<RedisDeployment>().Primaries[0].Options.Password);
 

@@ -18,7 +18,7 @@ public sealed class UnsuitableServerTests
 
         await own.Server.StartAsync();
 
-        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "has no append-only file");
+        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "Warning server:no-append-only-file");
         host.Get<IOptions<ServerHealthOptions>>().Value.RequireAppendOnlyFile = false;
         await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
@@ -69,7 +69,7 @@ public sealed class UnsuitableServerTests
         await using var strict = await TestHost.StartAsync(own.ConnectionString);
         await using var waived = await TestHost.StartAsync(own.ConnectionString, redis => TestHost.AcceptDataLoss(redis));
 
-        await strict.UntilHealthAsync("redis-server", HealthStatus.Degraded, "has appendfsync no");
+        await strict.UntilHealthAsync("redis-server", HealthStatus.Degraded, "Warning server:no-fsync");
         await Eventually.TrueAsync(() => !waived.Get<RedisBackend>().Readings.IsEmpty, "the primary has been read");
         await waived.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
@@ -87,7 +87,7 @@ public sealed class UnsuitableServerTests
         proxy.Redirect(redis.ConnectionString);
         proxy.DisconnectClients();
 
-        await host.UntilHealthAsync("redis-server", HealthStatus.Unhealthy, "needs streams");
+        await host.UntilHealthAsync("redis-server", HealthStatus.Unhealthy, "Failure server:missing-command", "XADD");
         Assert.Single(MonitorLog(host, LogLevel.Error), text => text.Contains("XADD", StringComparison.Ordinal));
 
         proxy.Redirect(placeholder.ConnectionString);

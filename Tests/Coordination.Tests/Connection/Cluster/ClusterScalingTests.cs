@@ -78,7 +78,7 @@ public sealed class ClusterScalingTests
         Assert.True(next.FencingToken > held.FencingToken);
         await Eventually.HoldsAsync(async () => Assert.Equal(s_partitions.Count, await CountChannelsAsync(cluster, removed, "*scaled*")),
             "the consumer of each partition is subscribed");
-        await other.UntilHealthAsync("redis-server", HealthStatus.Degraded, "has cluster-node-timeout 15000");
+        await other.UntilHealthAsync("redis-server", HealthStatus.Degraded, "Warning server:node-timeout", "15000");
         foreach (var server in cluster.Processes.Values.Where(process => process.IsRunning))
         {
             await server.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", "2000");

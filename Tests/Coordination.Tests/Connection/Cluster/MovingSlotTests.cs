@@ -21,7 +21,7 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
 
         await redis.Cluster.MoveSlotPartlyAsync(slot, from, to);
 
-        await host.UntilHealthAsync("redis-coordination", HealthStatus.Degraded, $"Slot {slot}: moving key by key");
+        await host.UntilHealthAsync("redis-coordination", HealthStatus.Degraded, "Warning server:moving-slots", $"{slot}");
         var errors = await Task.WhenAll(
             Assert.ThrowsAsync<RedisUnavailableException>(() => host.Events.PublishAsync(new Credited("a"))),
             Assert.ThrowsAsync<RedisUnavailableException>(() => host.Store.TransactAsync(tx => tx.CreditAsync("new"))),

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Tests.Connection;
 
 public sealed class LostCommitTests
 {
-    private const string Loss = "has lost acknowledged commits";
+    private const string Loss = "Failure lost-commits";
 
     private readonly FakeTimeProvider _clock = new(DateTimeOffset.UtcNow);
 

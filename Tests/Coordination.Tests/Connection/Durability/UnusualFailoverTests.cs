@@ -131,7 +131,7 @@ public sealed class UnusualFailoverTests
             await AssertOneOfTwoAsync(writer);
         }
 
-        await AssertDegradedAsync(host, $"they wait for {preferred.Node.Address}");
+        await AssertDegradedAsync(host, "Warning server:durable-writes", $"{preferred.Node.Address}");
         var switchover = new PlannedSwitchover(
             ConfigurationOptions.Parse(servers.ConnectionString),
             NullLogger<PlannedSwitchover>.Instance);
@@ -155,7 +155,7 @@ public sealed class UnusualFailoverTests
         using var host = await StartHostAsync(servers);
 
         await AssertDegradedAsync(host, "has appendfsync everysec");
-        await AssertDegradedAsync(host, "has a quorum of 1");
+        await AssertDegradedAsync(host, "Warning server:quorum (1 2)");
         await host.StopAsync();
     }
 
@@ -200,7 +200,7 @@ public sealed class UnusualFailoverTests
         return host;
     }
 
-    private static Task AssertDegradedAsync(IHost host, string description)
+    private static Task AssertDegradedAsync(IHost host, string finding, string fact = "")
     {
         var health = host.Services.GetRequiredService<HealthCheckService>();
         return Eventually.HoldsAsync(
@@ -208,10 +208,11 @@ public sealed class UnusualFailoverTests
             {
                 var report = await health.CheckHealthAsync(check => check.Name == "redis-server");
                 var entry = report.Entries["redis-server"];
-                Assert.Contains(description, entry.Description, StringComparison.Ordinal);
+                Assert.Contains(finding, entry.Data.Findings(), StringComparison.Ordinal);
+                Assert.Contains(fact, entry.Description, StringComparison.Ordinal);
                 Assert.Equal(HealthStatus.Degraded, entry.Status);
             },
-            description,
+            finding,
             s_bound);
     }
 }

@@ -79,10 +79,8 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         {
             var health = (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries;
             Assert.Equal((HealthStatus.Healthy, HealthStatus.Degraded), (health["redis-coordination"].Status, health["redis-server"].Status));
-            Assert.Contains(
-                "volatile-lru. When its memory is full, Redis deletes locks and data. Set maxmemory-policy to noeviction",
-                health["redis-server"].Description,
-                StringComparison.Ordinal);
+            Assert.Contains("Warning server:eviction", health["redis-server"].Data.Findings(), StringComparison.Ordinal);
+            Assert.Contains("volatile-lru", health["redis-server"].Description, StringComparison.Ordinal);
         }, "the server has been checked");
         var store = app.Services.GetRequiredService<IRedisStore>();
         await Assert.ThrowsAsync<DurabilityNotSupportedException>(

@@ -45,7 +45,8 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.OverdueAfter) = (s_shortDelay, TimeSpan.FromDays(1)));
 
         scene.SetTime(At("2082-01-01T02:00Z"));
-        await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Warning, "keep being interrupted"), "the alarm is raised");
+        await Eventually.TrueAsync(
+            () => instance.HasRaised(LogLevel.Warning, $"overdue-job:{scene.Name}:Interrupted"), "the alarm is raised");
 
         Assert.True(await instance.IsDegradedAsync());
         Assert.True(scene.Runs.Count >= 5);
@@ -135,7 +136,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
             await Eventually.TrueAsync(() =>
             {
                 clock.Advance(TimeSpan.FromSeconds(1));
-                return instance.HasLogged(LogLevel.Error, $"{scene.Name} was cancelled but still runs");
+                return instance.HasRaised(LogLevel.Error, $"ignored-cancellation:{scene.Name}");
             }, "the run is logged");
             Assert.True(await instance.IsDegradedAsync());
         }
@@ -155,8 +156,8 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
 
         scene.SetTime(At("2082-01-01T02:00Z"));
 
-        await Eventually.TrueAsync(() => first.HasLogged(LogLevel.Error, "both use the job name"), "the first service reports it");
-        await Eventually.TrueAsync(() => second.HasLogged(LogLevel.Warning, "both use the job name"), "the second service reports it");
+        await Eventually.TrueAsync(() => first.HasRaised(LogLevel.Error, $"job-name:{scene.Name}"), "the first service reports it");
+        await Eventually.TrueAsync(() => second.HasLogged(LogLevel.Warning, nameof(OtherJob)), "the second service reports it");
         Assert.True(await first.IsDegradedAsync());
         await scene.UntilHistoryAsync(Succeeded);
         await second.DisposeAsync();

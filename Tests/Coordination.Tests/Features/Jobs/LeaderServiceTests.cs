@@ -193,7 +193,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
                 clock.Advance(TimeSpan.FromSeconds(1));
                 return instance.IsDegradedAsync();
             }, "the health is degraded");
-            Assert.Contains("still runs", (await instance.HealthAsync()).Description, StringComparison.Ordinal);
+            Assert.Contains("Warning ignored-cancellation:", (await instance.HealthAsync()).Data.Findings(), StringComparison.Ordinal);
         }
         finally
         {

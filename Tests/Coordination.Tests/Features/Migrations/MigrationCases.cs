@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -26,7 +27,7 @@ public abstract class MigrationCases : TestHosts
         var old = await DeployAsync<Member>();
         var current = await DeployAsync<Member>(WithEmail);
 
-        await UntilAsync(current, MigrationState.Waiting, "Upgrade or stop");
+        await UntilAsync(current, MigrationState.Waiting, ":writer");
         await SetAsync(old, "bob");
         await SetAsync(current, "cem");
         await old.StopAsync();
@@ -58,7 +59,7 @@ public abstract class MigrationCases : TestHosts
         await SetAsync(await DeployAsync<Member>(WithList), "ann");
         var newest = await DeployAsync<Member>(record => WithList(record.Index(new OrderedIndex<Member>("recent"))));
         await SetAsync(newest, "bob");
-        await UntilAsync(newest, MigrationState.Waiting, "Upgrade or stop");
+        await UntilAsync(newest, MigrationState.Waiting, ":writer");
 
         await SetAsync(old, "cem");
 
@@ -91,7 +92,7 @@ public abstract class MigrationCases : TestHosts
 
         await SetAsync(await DeployAsync<Member>(), "bob");
 
-        await UntilAsync(current, MigrationState.Waiting, "Upgrade or stop");
+        await UntilAsync(current, MigrationState.Waiting, ":writer");
     }
 
     [Fact]
@@ -147,7 +148,7 @@ public abstract class MigrationCases : TestHosts
         await ReportAsync(writer);
         var current = await DeployAsync<Member>(WithEmail);
 
-        await UntilAsync(current, MigrationState.Waiting, "waits for writer");
+        await UntilAsync(current, MigrationState.Waiting, ":writer");
         await writer.StopAsync();
 
         await UntilFinishedAsync(current);
@@ -164,7 +165,7 @@ public abstract class MigrationCases : TestHosts
         var owner = await DeployAsync<NamedContact>(AsNamedContact);
         await old.StopAsync();
 
-        await UntilAsync(reader, MigrationState.Waiting, "declares other properties");
+        await UntilAsync(reader, MigrationState.Waiting, ":properties");
         await reader.StopAsync();
         await DeployAsync<NamedContact>(AsNamedContact, "reader");
 
@@ -285,7 +286,7 @@ public abstract class MigrationCases : TestHosts
         await UntilBlockedAsync(current, "email");
 
         Assert.True(await jobs.PauseAsync("migrate-member", "all"));
-        await UntilAsync(current, MigrationState.Blocked, "Resume it");
+        await UntilAsync(current, MigrationState.Blocked, ":paused-job");
         await SetAsync(current, "bob");
         await jobs.ResumeAsync("migrate-member", "all");
 
@@ -522,10 +523,11 @@ public abstract class MigrationCases : TestHosts
         Assert.True(health.Status == HealthStatus.Healthy, health.Description);
     });
 
+    /// <summary>Waits for a state, and for the end of a key such as <c>:writer</c>, or else for a part of a quoted error.</summary>
     protected Task UntilAsync(IHost host, MigrationState state, string text) => SoonAsync(host, async () =>
     {
         var health = await host.CheckRecordsAsync();
-        Assert.Contains(text, health.Description, StringComparison.Ordinal);
+        Assert.Contains(text, text.StartsWith(':') ? health.Data.Findings() : health.Description, StringComparison.Ordinal);
         Assert.Equal(HealthStatus.Degraded, health.Status);
         Assert.Equal(state, (await StatusAsync(host)).State);
     });
@@ -533,7 +535,7 @@ public abstract class MigrationCases : TestHosts
     /// <summary>Waits until one record blocks the migration, and returns its id.</summary>
     protected async Task<string> UntilBlockedAsync(IHost host, string reason)
     {
-        await UntilAsync(host, MigrationState.Blocked, "Change, replace or delete");
+        await UntilAsync(host, MigrationState.Blocked, ":records");
         await SoonAsync(host, async () => Assert.Contains(reason, (await BlockingAsync()).Reason, StringComparison.Ordinal));
         return (await BlockingAsync()).Id;
 

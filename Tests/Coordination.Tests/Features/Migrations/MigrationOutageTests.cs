@@ -124,7 +124,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
         await WriteAsync(_old);
 
         var health = await checkingHost.CheckRecordsAsync();
-        Assert.Contains("have had time to report", health.Description, StringComparison.Ordinal);
+        Assert.Contains(":Waiting:reports", health.Data.Findings(), StringComparison.Ordinal);
     }
 
     private async Task<IHost> DeployAsync(bool hasIndex, string credentials = "")

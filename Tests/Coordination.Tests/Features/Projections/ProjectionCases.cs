@@ -305,7 +305,7 @@ public abstract partial class ProjectionCases : TestHosts
         await stalled.UntilHeldAsync("t0");
         await ProjectionsOf(builder).RebuildAsync<TeamFigures>();
         await Eventually.TrueAsync(
-            async () => await StatusesOfAsync(builder) is [var status] && status.Description.Contains("has read", StringComparison.Ordinal),
+            async () => await StatusesOfAsync(builder) is [{ Cause: "scan" }],
             "the scan has begun");
         stalled.Open();
         await catchingUp;

@@ -37,7 +37,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
             Assert.True((await Assert.ThrowsAsync<ProjectionNotReadyException>(() => read)).IsTransient);
         }
 
-        await reader.UntilHealthAsync("records", HealthStatus.Degraded, "The build of the projection 'team-figures@v1' has read 0");
+        await reader.UntilHealthAsync("records", HealthStatus.Degraded, "Warning records:team-figures@v1:Running (0)");
         gate.Open();
         await reader.Store.UntilExactAsync(writer.Store, 10);
         await reader.UntilHealthAsync("records", HealthStatus.Healthy);
@@ -54,7 +54,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         {
             await app.Store.OpenAsync(10);
 
-            await app.UntilHealthAsync("records", HealthStatus.Degraded, "cannot apply");
+            await app.UntilHealthAsync("records", HealthStatus.Degraded, ":Blocked");
             await Eventually.TrueAsync(async () => await app.Store.GetAsync<Account>("all") is { Balance: 9 }, "the other records count");
         }
         finally
@@ -88,7 +88,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
             }
 
             await Eventually.TrueAsync(async () => (await app.Store.TicketsOfAsync("bob")).Count == 9, "the other rows follow");
-            await app.UntilHealthAsync("records", HealthStatus.Degraded, "cannot apply");
+            await app.UntilHealthAsync("records", HealthStatus.Degraded, ":Blocked");
             var blocking = Assert.Single(Assert.Single(await app.Get<IRecordMigrations>().ListAsync()).BlockingRecords);
             Assert.Matches("t0' .* has not returned", blocking.Reason);
         }
@@ -241,7 +241,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
 
         await using var reader = await StartAsync(redis => redis.AddSources().AddTicketRows(), user);
 
-        await reader.UntilHealthAsync("records", HealthStatus.Degraded, "may not run SCAN");
+        await reader.UntilHealthAsync("records", HealthStatus.Degraded, "Failure records:", "may not run SCAN");
     }
 
     [Fact]
@@ -262,7 +262,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
             var state = await page.QueryAsync("overview", user: "ann");
             Assert.Matches("Event 2 of .*ticket:.*:t7.* cannot be applied", $"{state.GetProperty("instances")}");
             Assert.Contains("\"Unused\"", $"{state.GetProperty("streams")}", StringComparison.Ordinal);
-            Assert.Contains("cannot apply the events", $"{state.GetProperty("findings")}", StringComparison.Ordinal);
+            Assert.Matches("records:[^\"]+:Blocked", $"{state.GetProperty("findings")}");
             Assert.DoesNotContain("team-figures@v1", $"{state.GetProperty("findings")}", StringComparison.Ordinal);
         }, "the page shows the blocked record");
     }

@@ -215,7 +215,8 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         Service = "Invoices";
         await RunAsync(1, redis => redis.AddLeaderService<Leader>("cleanup"));
 
-        Assert.Contains("both have the leader service 'cleanup'", difference, StringComparison.Ordinal);
+        Assert.Contains("'cleanup'", difference, StringComparison.Ordinal);
+        Assert.Contains("AddLeaderService", difference, StringComparison.Ordinal);
     }
 
     private static RedisCoordinationBuilder Handle(RedisCoordinationBuilder redis, string group)

@@ -264,7 +264,7 @@ public abstract class RecordReleaseCases : ReleaseHosts
         gate.Set();
 
         Assert.Equal(HealthStatus.Unhealthy, whileBuilding.Status);
-        Assert.Contains("'tally@v2' is being built", whileBuilding.Description, StringComparison.Ordinal);
+        Assert.Contains("Warning records:tally@v2:Running", whileBuilding.Data.Findings(), StringComparison.Ordinal);
         await UntilReadyAsync(old);
     }
 

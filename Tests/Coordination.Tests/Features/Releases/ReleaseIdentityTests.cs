@@ -140,6 +140,7 @@ public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, I
             var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
             var entry = report.Entries["redis-coordination"];
             Assert.Equal(HealthStatus.Degraded, entry.Status);
+            Assert.StartsWith("Warning release:", entry.Data.Findings(), StringComparison.Ordinal);
             Assert.Contains(text, entry.Description, StringComparison.Ordinal);
         },
         "the difference degrades the health");

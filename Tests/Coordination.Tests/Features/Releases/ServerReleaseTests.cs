@@ -28,7 +28,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
 
         foreach (var declare in declarations)
         {
-            Assert.Contains("has no append-only file", await RefuseAsync(1, declare), StringComparison.Ordinal);
+            Assert.Contains(AdviceOf("no-append-only-file"), await RefuseAsync(1, declare), StringComparison.Ordinal);
         }
 
         Assert.Equal(0L, await servers.Server.ExecuteAsync(default, "DBSIZE"));
@@ -83,7 +83,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         var restarted = await DeployAsync(1);
 
         var refusal = await Assert.ThrowsAsync<ReleaseRefusedException>(() => CreditAsync(restarted.Store()));
-        Assert.Contains("CONFIG SET appendonly yes", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains(AdviceOf("no-append-only-file"), refusal.Message, StringComparison.Ordinal);
         await Assert.ThrowsAsync<ReleaseRefusedException>(() => PublishAsync(restarted, 1));
         Assert.Null(await restarted.Store().TransactAsync(tx => tx.GetAsync<Account>("ann")));
         await using (var lease = await restarted.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("stock"))
@@ -118,11 +118,11 @@ public sealed class ServerReleaseTests : ReleaseHosts
     }
 
     [Theory]
-    [InlineData("appendonly", "no", "has no append-only file")]
-    [InlineData("appendfsync", "everysec", "has appendfsync everysec")]
-    [InlineData("appendfsync", "no", "has appendfsync no")]
-    [InlineData("maxmemory-policy", "volatile-ttl", "has maxmemory-policy volatile-ttl")]
-    public async Task Unsafe_setting_refuses_only_a_new_release_and_Development_warns(string setting, string value, string problem)
+    [InlineData("appendonly", "no", "no-append-only-file")]
+    [InlineData("appendfsync", "everysec", "no-fsync")]
+    [InlineData("appendfsync", "no", "no-fsync")]
+    [InlineData("maxmemory-policy", "volatile-ttl", "eviction")]
+    public async Task Unsafe_setting_refuses_only_a_new_release_and_Development_warns(string setting, string value, string rule)
     {
         await using var servers = await StartServersAsync(s_safe);
         await RunAsync(1, DeclareRecord);
@@ -135,7 +135,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         EnvironmentName = Environments.Development;
         await RunAsync(3, DeclareRecord, host => CreditAsync(host.Store()));
 
-        Assert.Contains(problem, difference, StringComparison.Ordinal);
+        Assert.Contains(AdviceOf(rule), difference, StringComparison.Ordinal);
         Assert.Equal([difference, difference, $"The release check only warns. {difference}"], Warnings);
     }
 
@@ -151,7 +151,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         Settings[FileSetting] = "false";
         await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
 
-        Assert.Contains($"set {FileSetting} to false", difference, StringComparison.Ordinal);
+        Assert.Contains(FileSetting, difference, StringComparison.Ordinal);
         Assert.Empty(Warnings);
     }
 
@@ -164,7 +164,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         var options = s_safe with { Replicas = Math.Min(sentinels, 1), Sentinels = sentinels };
         await using var servers = await StartServersAsync(options with { ServerSettings = [$"rename-command {command} hidden"] });
 
-        Assert.Contains($"does not offer {command}.", await RefuseAsync(1), StringComparison.Ordinal);
+        Assert.Contains($" {command}.", await RefuseAsync(1), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -178,7 +178,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
 
         var difference = await RefuseAsync(2, redis => AddBoxes(redis, version: 2));
 
-        Assert.Contains("does not offer SCAN.", difference, StringComparison.Ordinal);
+        Assert.Contains(" SCAN.", difference, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -212,8 +212,8 @@ public sealed class ServerReleaseTests : ReleaseHosts
 
         Assert.Collection(
             refusal.Differences,
-            text => Assert.Contains("has no append-only file", text, StringComparison.Ordinal),
-            text => Assert.Contains("has maxmemory-policy volatile-lru", text, StringComparison.Ordinal));
+            text => Assert.Contains(AdviceOf("no-append-only-file"), text, StringComparison.Ordinal),
+            text => Assert.Contains("volatile-lru", text, StringComparison.Ordinal));
     }
 
     [ProgramTheory(RequiredProgram.Python)]
@@ -242,6 +242,8 @@ public sealed class ServerReleaseTests : ReleaseHosts
     [InlineData("redis-cloud-essentials", true)]
     public Task Other_managed_service_with_the_settings_of_the_guide_accepts_commits(string profile, bool needsNoWaiver)
         => Managed_service_with_the_settings_of_the_guide_accepts_commits(profile, needsNoWaiver);
+
+    private static string AdviceOf(string rule) => ServerRule.All.Single(known => known.Id == rule).Advice;
 
     private static void DeclareRecord(RedisCoordinationBuilder redis) => redis.Record<Account>(record => record.Name("account"));
 

@@ -20,9 +20,9 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
 
         var overview = await page.QueryAsync("overview", "ann");
 
-        var findings = overview.GetProperty("findings").EnumerateArray().Select(finding => $"{finding}").ToList();
-        Assert.Contains(findings, text => text.Contains("Api and Billing both have", StringComparison.Ordinal));
-        Assert.Contains(findings, text => text.Contains("To abandon it, delete the group", StringComparison.Ordinal));
+        var findings = overview.GetProperty("findings").EnumerateArray().Select(finding => finding.Line()).ToList();
+        Assert.Contains("Warning shared-group:returns:returns:Api:Billing () #", findings);
+        Assert.Contains($"Failure group:{OldStream}:billing (1) #stranded-work", findings);
         Assert.Single(await page.ListAsync($"events?state=waiting&stream={OldStream}&group=billing"));
 
         static RedisCoordinationBuilder UseReturns(RedisCoordinationBuilder app)
@@ -34,11 +34,11 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
     {
         var next = await StrandDeadLetterAsync();
         await using var page = await PageHost.StartAsync(ConnectionString);
-        var finding = $"The stream {OldStream} has 1 dead letter.";
+        var finding = $"Failure dead-letters:{OldStream} (1) #dead-letters";
 
         await AssertDegradedAsync(next, finding);
         Assert.Contains(next.Services.GetRequiredService<InstanceReporter>().Describe().Streams, stream => stream.Name == OldStream);
-        Assert.Contains(finding, $"{(await page.QueryAsync("overview")).GetProperty("findings")}", StringComparison.Ordinal);
+        Assert.Contains(finding, await page.ListFindingsAsync());
         var letter = Assert.Single(await page.ListAsync($"events?state=dead&stream={OldStream}"));
         await page.ActAsync("dead-letters/delete", new { stream = OldStream, id = letter.Text("id") });
 

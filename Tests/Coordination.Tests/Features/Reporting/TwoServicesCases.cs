@@ -54,14 +54,12 @@ public abstract class TwoServicesCases : TestHosts
 
         await PassAsync(TimeSpan.Zero);
         var warning = Assert.Single(WarningsOf(api));
-        Assert.StartsWith(
-            $"The services Api and Billing both have the group 'returns' of {OldStream}",
-            warning,
-            StringComparison.Ordinal);
+        var finding = $"Warning shared-group:{OldStream}:returns:Api:Billing";
 
         await PassAsync(OverAMinute);
-        await AssertDegradedAsync(api, warning);
-        await AssertDegradedAsync(billing, warning);
+        await AssertDegradedAsync(api, finding);
+        await AssertDegradedAsync(billing, finding);
+        Assert.Equal(warning, (await HealthAsync(api, "consumers")).Description);
         Assert.Equal([warning], WarningsOf(api));
         Assert.Equal([warning], WarningsOf(billing));
 
@@ -117,8 +115,9 @@ public abstract class TwoServicesCases : TestHosts
         await PassAsync(OverAMinute);
         await PassAsync(OverAMinute);
         var warning = Assert.Single(WarningsOf(next));
-        Assert.StartsWith($"The group 'billing' of {OldStream} has waiting events or overdue timers", warning, StringComparison.Ordinal);
-        await AssertDegradedAsync(next, warning);
+        await AssertDegradedAsync(next, $"Failure group:{OldStream}:billing (1) #stranded-work");
+        Assert.Equal(warning, (await HealthAsync(next, "consumers")).Description);
+        Assert.Contains($"DeleteAsync(\"{OldStream}\", \"billing\")", warning, StringComparison.Ordinal);
 
         var rollback = await DeployAsync("Billing", Handle<InvoiceDue>);
         await Eventually.TrueAsync(
@@ -196,7 +195,8 @@ public abstract class TwoServicesCases : TestHosts
 
         await PassAsync(OverAMinute);
 
-        Assert.Contains("'saga-trip' of saga:trip", Assert.Single(WarningsOf(next)), StringComparison.Ordinal);
+        Assert.Single(WarningsOf(next));
+        await AssertDegradedAsync(next, "Failure group:saga:trip:saga-trip");
     }
 
     protected static void Handle<TEvent>(RedisCoordinationBuilder redis)
@@ -241,11 +241,11 @@ public abstract class TwoServicesCases : TestHosts
         return [.. warnings.Select(line => line.Text)];
     }
 
-    protected static async Task AssertDegradedAsync(IHost host, string text)
+    protected static async Task AssertDegradedAsync(IHost host, string finding)
     {
         var health = await HealthAsync(host, "consumers");
         Assert.Equal(HealthStatus.Degraded, health.Status);
-        Assert.Contains(text, health.Description, StringComparison.Ordinal);
+        Assert.Contains(finding, health.Data.Findings(), StringComparison.Ordinal);
     }
 
     protected static async Task AssertHealthyAsync(params IHost[] hosts)

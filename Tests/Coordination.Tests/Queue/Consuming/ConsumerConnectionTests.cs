@@ -108,7 +108,7 @@ public sealed class ConsumerConnectionTests
         }
 
         await Eventually.HoldsAsync(async () => Assert.Contains(
-            "Redis is unavailable", (await app.ConsumerHealthAsync()).Description, StringComparison.Ordinal), "health is degraded");
+            "Failure outage", (await app.ConsumerHealthAsync()).Data.Findings(), StringComparison.Ordinal), "health is degraded");
         await Eventually.TrueAsync(
             () => app.Log.Lines.Any(line => line.Level == LogLevel.Warning && line.Text.Contains("cannot read", StringComparison.Ordinal)),
             "the failure is logged");

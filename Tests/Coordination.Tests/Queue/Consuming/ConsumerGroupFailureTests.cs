@@ -213,7 +213,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
             new() { Group = "g", MaxConcurrency = 1, RetryDelay = s_soon });
         await group.ReceivedAsync(1);
         await group.AcknowledgedAsync(1);
-        await Eventually.TrueAsync(() => group.Consumer.Problems.Any(), "the group reports the refused dead letter");
+        await Eventually.TrueAsync(() => group.Consumer.Findings.Any(), "the group reports the refused dead letter");
         Assert.Equal(1, await client.Database.PendingAsync("{blocked}", "g"));
         await client.Database.KeyDeleteAsync("{blocked}:dead");
 

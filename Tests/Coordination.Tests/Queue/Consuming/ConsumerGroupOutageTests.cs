@@ -17,7 +17,8 @@ public sealed class ConsumerGroupOutageTests
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{refused}"), new() { Group = "g" });
         await client.AppendNumbersAsync("{refused}", 0, 10);
         await Eventually.TrueAsync(
-            () => group.Consumer.Problems.Any(problem => problem.Contains("XACK", StringComparison.Ordinal)), "the group is degraded");
+            () => group.Consumer.Findings.Any(finding => finding.Description.Contains("XACK", StringComparison.Ordinal)),
+            "the group is degraded");
         Assert.Empty(group.Received);
 
         await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "+xack");

@@ -70,7 +70,7 @@ public sealed class CutOffTests(RedisFixture redis) : IClassFixture<RedisFixture
         await CutOffUntilCancelledAsync(group);
 
         await group.AcknowledgedAsync(2);
-        Assert.Contains(group.Consumer.Problems, problem => problem.Contains("ignore their cancellation", StringComparison.Ordinal));
+        Assert.Contains(group.Consumer.Findings, finding => finding.Key.StartsWith("abandoned-handlers:", StringComparison.Ordinal));
     }
 
     private async Task<TestTopic<Numbered>> PublishAsync(TestClient client, string constraint, int count)

@@ -354,7 +354,7 @@ public abstract class FinalCommitCases : TestHosts
 
         var consumers = changed.Services.GetRequiredService<DeploymentRoot>().Consumers;
         await SoonAsync(() => Task.Run(
-            () => Assert.Contains(consumers.Failures, failure => failure.Contains("RestartAsync", StringComparison.Ordinal))));
+            () => Assert.Contains(consumers.Findings, finding => finding.Description.Contains("RestartAsync", StringComparison.Ordinal))));
         Assert.Equal([true], _results);
         await Groups.RestartAsync(Stream, "bank", StartPosition.End);
         await HandleAsync(eventId: "8");

@@ -59,7 +59,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         await using var group = new RunningGroup<Numbered>(client, topic, options, writer: writer);
         Replica.Freeze();
         await client.PublishAsync(topic, new Numbered(1));
-        await Eventually.TrueAsync(() => group.Consumer.Problems.Any(), "the group reports the missing replica");
+        await Eventually.TrueAsync(() => group.Consumer.Findings.Any(), "the group reports the missing replica");
         Assert.Empty(group.Received);
 
         Replica.Thaw();

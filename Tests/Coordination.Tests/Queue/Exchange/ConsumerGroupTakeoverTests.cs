@@ -81,10 +81,10 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await group.RetryScheduledAsync(2);
         await Eventually.TrueAsync(
             async () => await client.Groups.DescribeAsync("{deaf}", "g") is { Lag: 1, Pending: 0 }, "the retry finds no worker");
-        Assert.Contains(group.Consumer.Problems, problem => problem.StartsWith("2 handlers", StringComparison.Ordinal));
+        Assert.Matches(@"Warning abandoned-handlers:\S+ \(2\)", new HealthFindings(group.Consumer.Findings).Findings());
         gate.SetResult();
         await group.AcknowledgedAsync(1);
-        await Eventually.TrueAsync(() => !group.Consumer.Problems.Any(), "the group is healthy");
+        await Eventually.TrueAsync(() => !group.Consumer.Findings.Any(), "the group is healthy");
     }
 
     [Fact]

@@ -122,7 +122,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
             async () =>
             {
                 var health = await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
-                Assert.Contains("The group g of operated is paused", health.Entries["consumers"].Description, StringComparison.Ordinal);
+                Assert.Matches("Warning group:operated:g .* #paused-work", health.Entries["consumers"].Data.Findings());
             },
             "the health reports the pause");
         await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Numbered(1));

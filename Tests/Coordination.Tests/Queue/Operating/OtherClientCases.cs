@@ -55,10 +55,10 @@ public abstract class OtherClientCases : IAsyncLifetime
         await Groups.ResumeAsync(Name, "g");
 
         Assert.Equal([.. Enumerable.Range(0, 10), .. Enumerable.Range(260, 50)], _handled);
-        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"The group g of {Name} has lost at least 250 events");
+        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"Failure lost-events:{Name}:g (250)");
         await Eventually.TrueAsync(() => measured.Last("redis.stream.lost") == 250, "the metric has the number");
         await Eventually.TrueAsync(() => LogOf(LogLevel.Error).Any(line => line.Contains($"250 entries of {Key}")), "the error is logged");
-        Assert.StartsWith($"The group g of {Name} has lost at least 250 events", Assert.Single(await FindingsAsync(page)));
+        Assert.StartsWith($"Failure lost-events:{Name}:g (250)", Assert.Single(await FindingsAsync(page)));
 
         var overAnHourAgo = DateTimeOffset.UtcNow.AddMinutes(-61).ToUnixTimeMilliseconds();
         await Redis.HashSetAsync(StreamKeys.StateOf(Key, "g"), "lost", $"250 {overAnHourAgo}");
@@ -95,9 +95,9 @@ public abstract class OtherClientCases : IAsyncLifetime
         await UntilCaughtUpAsync();
         Assert.Equal([200], _handled.Skip(1));
         Assert.Equal(199, await LostAsync());
-        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"The group g of {Name} has lost at least 199 events");
+        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"Failure lost-events:{Name}:g (199)");
         await Eventually.HoldsAsync(
-            async () => Assert.StartsWith($"The group g of {Name} has lost at least 199 events", Assert.Single(await FindingsAsync(page))),
+            async () => Assert.StartsWith($"Failure lost-events:{Name}:g (199)", Assert.Single(await FindingsAsync(page))),
             "the page has one finding");
     }
 
@@ -242,14 +242,15 @@ public abstract class OtherClientCases : IAsyncLifetime
         await StartServiceAsync(partitions: partitions);
         await Groups.ResumeAsync(Name, "g");
         var page = await StartPageAsync();
-        var advice = $"Append them to {keys.Replace("NAME", Name, StringComparison.Ordinal)} instead";
 
         await Redis.StreamAddAsync(Name, "number", 1);
 
-        await Eventually.HoldsAsync(async () => Assert.Contains(advice, Assert.Single(await FindingsAsync(page))), "it is found", s_minute);
+        await Eventually.HoldsAsync(
+            async () => Assert.StartsWith($"Warning wrong-key:{Name} ", Assert.Single(await FindingsAsync(page))), "it is found", s_minute);
         await Redis.KeyDeleteAsync(Name);
         await Eventually.HoldsAsync(async () => Assert.Empty(await FindingsAsync(page)), "the finding ends", s_minute);
-        Assert.Contains(advice, Assert.Single(LogOf(LogLevel.Warning)));
+        var rightKeys = keys.Replace("NAME", Name, StringComparison.Ordinal).Split(' ').Where(word => word.Contains(Name));
+        Assert.All(rightKeys, key => Assert.Contains(key, Assert.Single(LogOf(LogLevel.Warning))));
     }
 
     [Fact]
@@ -381,7 +382,7 @@ public abstract class OtherClientCases : IAsyncLifetime
     {
         await _service.Get<InstanceReporter>().ReportAsync(default);
         var findings = (await page.QueryAsync("overview")).GetProperty("findings").EnumerateArray();
-        return [.. findings.Select(finding => $"{finding.Text("text")} {finding.Text("remedy")}").Where(text => text.Contains(Name))];
+        return [.. findings.Select(finding => finding.Line()).Where(text => text.Contains(Name))];
     }
 
     private async Task<RedisValue[]> AppendAsync(int count, int? maxLength = null)

@@ -96,7 +96,7 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
         await using var consumer = await StartConsumerAsync();
 
         await UntilHandledAndTrimmedAsync();
-        await consumer.UntilHealthAsync("consumers", HealthStatus.Degraded, $"Group former keeps {_stream} from being trimmed");
+        await consumer.UntilHealthAsync("consumers", HealthStatus.Degraded, $"Failure group:{_stream}:former () #stranded-work");
         Assert.Single(consumer.Log.Lines, line => line.Text.StartsWith("Group former keeps", StringComparison.Ordinal));
         Assert.Equal((3 * PerHour) + 1, await LengthAsync());
 

@@ -116,7 +116,7 @@ public abstract class SagaHosts : TestHosts
     {
         var report = await Latest.Services.GetRequiredService<HealthCheckService>()
             .CheckHealthAsync(check => check.Name is "sagas" or "consumers");
-        return string.Concat(report.Entries.Values.Where(entry => entry.Status != HealthStatus.Healthy).Select(entry => entry.Description));
+        return string.Concat(report.Entries.Values.Select(entry => entry.Data.Findings()));
     }
 
     public sealed record Call(Trip Trip, StepContext Context, CancellationToken Token);

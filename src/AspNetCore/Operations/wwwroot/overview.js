@@ -88,15 +88,16 @@ function draw(root, state, findings, titleWithoutFindings) {
     streamTable(state));
 }
 
-function findingOf({ severity, key, text, remedy, runbook, view, parameters, services }) {
+function findingOf({ severity, key, text, remedy, runbook, runbookUrl, view, parameters, services }) {
   const hints = [
     remedy,
-    runbook && `See docs/guides/runbooks.md#${runbook}.`,
+    runbook && !runbookUrl && `See docs/guides/runbooks.md#${runbook}.`,
     services.length > 0 && `Reported by ${services.join(", ")}.`,
   ].filter(Boolean);
+  const link = runbookUrl && [" ", h("a", { href: runbookUrl, target: "_blank", rel: "noopener" }, "Open the runbook")];
   return h(`li.${findingTones[severity]}`, { "data-key": key },
     h("a", { href: linkTo(view, parameters) }, text),
-    hints.length > 0 && h("p", hints.join(" ")));
+    (hints.length > 0 || link) && h("p", hints.join(" "), link));
 }
 
 function tilesOf(state) {

@@ -70,8 +70,7 @@ export function sagas(root, selection, leaving) {
 }
 
 function namesIn(state) {
-  const names = state.instances.flatMap(instance => instance.extensions).map(type => type.name);
-  return [...new Set(names)].sort();
+  return [...new Set(state.sagas)].sort();
 }
 
 /** Returns the consumer group that runs the sagas of a type, or an empty object if it is unknown. */

@@ -18,11 +18,11 @@ internal sealed class NameOwners(RedisStore store, IReadOnlySet<string> shared)
 
     // The result of each claim is true if it was granted.
     private readonly ConcurrentDictionary<NameUse, Task<bool>> _claims = new();
-    private readonly ConcurrentDictionary<NameUse, string> _refusals = new();
+    private readonly ConcurrentDictionary<NameUse, Finding> _refusals = new();
     private volatile bool _hasSeenOutage;
 
-    /// <summary>Gets a message for each name whose last claim was refused.</summary>
-    public IEnumerable<string> Refusals => _refusals.Values;
+    /// <summary>Gets a finding for each name whose last claim was refused.</summary>
+    public IEnumerable<Finding> Refusals => _refusals.Values;
 
     /// <summary>Lists a service as an owner of a name, unless that is done, or the name is shared.</summary>
     /// <exception cref="InvalidOperationException">The name belongs to other services.</exception>
@@ -52,7 +52,7 @@ internal sealed class NameOwners(RedisStore store, IReadOnlySet<string> shared)
 
         if (_refusals.TryGetValue(use, out var refusal))
         {
-            throw new InvalidOperationException(refusal);
+            throw new InvalidOperationException(refusal.Text);
         }
     }
 
@@ -111,7 +111,7 @@ internal sealed class NameOwners(RedisStore store, IReadOnlySet<string> shared)
             return true;
         }
 
-        _refusals[use] = use.DescribeRefusal(other);
+        _refusals[use] = new Finding(FindingSeverity.Warning, "Refused name", $"name:{use.Kind}:{use.Name}", use.DescribeRefusal(other));
         return false;
     }
 }

@@ -9,10 +9,10 @@ namespace AspireRedis.Coordination;
 internal sealed class AddressWatch(string initial, ILogger<AddressWatch> logger)
 {
     private readonly string _used = AddressOf(initial);
-    private volatile string? _problem;
+    private volatile Difference? _difference;
 
-    /// <summary>Gets the description of the difference; null if there is none.</summary>
-    public string? Problem => _problem;
+    /// <summary>Gets the finding about the difference; null if there is none.</summary>
+    public Finding? Finding => _difference?.Finding;
 
     /// <summary>Returns true if a connection string names the servers in use. Otherwise, reports the difference.</summary>
     /// <exception cref="ArgumentException">The connection string is invalid.</exception>
@@ -21,15 +21,18 @@ internal sealed class AddressWatch(string initial, ILogger<AddressWatch> logger)
         var configured = AddressOf(connectionString);
         if (configured == _used)
         {
-            _problem = null;
+            _difference = null;
             return true;
         }
 
-        var problem = $"The connection string now names '{configured}', but this instance still uses '{_used}'. "
-            + "Restart all instances, or undo the change.";
-        if (Interlocked.Exchange(ref _problem, problem) != problem)
+        var text = $"The connection string now names '{configured}', but this instance still uses '{_used}'.";
+        var finding = new Finding(FindingSeverity.Warning, "Changed address", "changed-address", text)
         {
-            logger.LogWarning("{Problem}", problem);
+            Remedy = "Restart all instances, or undo the change.",
+        };
+        if (Interlocked.Exchange(ref _difference, new Difference(configured, finding))?.Address != configured)
+        {
+            logger.LogWarning("{Problem}", finding.ToString());
         }
 
         return false;
@@ -52,4 +55,6 @@ internal sealed class AddressWatch(string initial, ILogger<AddressWatch> logger)
 
         return string.Join(',', parts);
     }
+
+    private sealed record Difference(string Address, Finding Finding);
 }

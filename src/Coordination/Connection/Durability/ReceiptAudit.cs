@@ -34,8 +34,8 @@ internal sealed class ReceiptAudit(RedisDeployment deployment, string? serviceKe
     private readonly ConcurrentDictionary<RedisKey, Receipt> _receipts = new();
     private volatile Loss? _lastLoss;
 
-    /// <summary>Gets the description of a loss that was found in the last hour; null if there is none.</summary>
-    public string? Problem
+    /// <summary>Gets the finding about a loss that was found in the last hour; null if there is none.</summary>
+    public Finding? Finding
     {
         get
         {
@@ -44,8 +44,12 @@ internal sealed class ReceiptAudit(RedisDeployment deployment, string? serviceKe
                 return null;
             }
 
-            return $"{loss.Node} has lost acknowledged commits. This instance noticed it at {loss.FoundAt:u}. "
-                + "See docs/guides/runbooks.md, section 'Lost commits'.";
+            var text = $"{loss.Node} has lost acknowledged commits. This instance noticed it at {loss.FoundAt:u}.";
+            return new Finding(FindingSeverity.Failure, "Lost commits", "lost-commits", text)
+            {
+                Runbook = "lost-commits",
+                View = "servers",
+            };
         }
     }
 

@@ -8,19 +8,20 @@ internal sealed class ServerExaminer(ServerNeeds needs, ServerHealthOptions limi
 {
     private static readonly RedisScript s_mayReadSettings = RedisScript.Load<ServerExaminer>("may-read-settings", repeatable: true);
 
-    /// <summary>Returns the reasons to refuse a primary.</summary>
+    /// <summary>Returns the reasons to refuse a primary: a failure refuses each start, and a warning only a new release.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
-    public async Task<List<ServerFinding>> ExamineAsync(RedisPrimary primary, CancellationToken cancellationToken)
+    public async Task<List<Finding>> ExamineAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var (node, info) = await primary.InfoAsync("default", cancellationToken).ConfigureAwait(false);
         var reading = new ServerReading(node, NodeFields.OfInfo(info), before: null, primary.Clock.GetUtcNow());
         return FindRefusals(await CompleteAsync(reading, before: null, primary, cancellationToken).ConfigureAwait(false));
     }
 
-    public List<ServerFinding> FindRefusals(ServerReading reading)
+    public List<Finding> FindRefusals(ServerReading reading)
     {
-        var findings = ServerRule.Examine(new DeploymentFacts([reading], limits) { Needs = needs });
-        return findings.FindAll(finding => finding.Rule.Level != RuleLevel.Reports);
+        var facts = new DeploymentFacts([reading], limits) { Needs = needs };
+        var refusals = ServerRule.All.Where(rule => rule.Level != RuleLevel.Reports);
+        return [.. refusals.Select(rule => rule.Apply(facts)).OfType<Finding>()];
     }
 
     /// <summary>Adds the facts that <c>INFO</c> does not contain.</summary>

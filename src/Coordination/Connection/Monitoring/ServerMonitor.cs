@@ -140,11 +140,11 @@ internal sealed class ServerMonitor(
 
     private void LogNewRefusals(ServerReading reading, ServerReading before)
     {
-        var known = examiner.FindRefusals(before).Select(finding => finding.Rule.Id);
-        foreach (var finding in examiner.FindRefusals(reading).ExceptBy(known, finding => finding.Rule.Id))
+        var known = examiner.FindRefusals(before).Select(finding => finding.Key);
+        foreach (var finding in examiner.FindRefusals(reading).ExceptBy(known, finding => finding.Key))
         {
-            var level = finding.Rule.Level == RuleLevel.RefusesStart ? LogLevel.Error : LogLevel.Warning;
-            logger.Log(level, "{Problem}", finding);
+            var level = finding.Severity == FindingSeverity.Failure ? LogLevel.Error : LogLevel.Warning;
+            logger.Log(level, "{Problem}", finding.ToString());
         }
     }
 

@@ -38,9 +38,11 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
         using var alarm = Create(name, LogLevel.Error);
         if (!work.IsCompleted)
         {
-            alarm.Raise(
-                $"{subject} was cancelled but still runs, which blocks the next run. "
-                + "Check that the code observes its cancellation token.");
+            var text = $"{subject} was cancelled but still runs, which blocks the next run.";
+            alarm.Raise(new Finding(FindingSeverity.Warning, "Failing", $"ignored-cancellation:{name}", text)
+            {
+                Remedy = "Check that the code observes its cancellation token.",
+            });
         }
 
         await work.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -50,9 +52,6 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
     public sealed class Alarm(JobAlarms alarms, string name, LogLevel level) : IDisposable
     {
         /// <summary>Raises the alarm. If it is already raised, the log entry has the level Debug.</summary>
-        public void Raise(string problem, Exception? exception = null) => Raise(ServiceFindings.OfWork(problem), exception);
-
-        /// <inheritdoc cref="Raise(string, Exception?)"/>
         public void Raise(Finding problem, Exception? exception = null)
         {
             var isNew = alarms._raised.TryAdd(this, problem);

@@ -44,7 +44,8 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
         {
             if (!RegionNotActiveException.IsCauseOf(e))
             {
-                unavailable.Raise(HealthProblem.Of(e, $"The schedule of the job {job.Name} is unavailable: {e.Message}"), e);
+                var text = $"The schedule of the job {job.Name} is unavailable.";
+                unavailable.Raise(ServiceFindings.OfFailedWork($"job-schedule:{job.Name}", text, e), e);
             }
         }
     }
@@ -62,7 +63,7 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             conflict = null;
         }
 
-        _conflict.Set(conflict is null ? null : ServiceFindings.OfWork(conflict));
+        _conflict.Set(conflict);
         group.IsSuspended = conflict is not null;
         return conflict is null;
     }
@@ -70,9 +71,9 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
     /// <summary>Updates the alarm for overdue jobs, and returns true if it is raised.</summary>
     public async Task<bool> CheckOverdueAsync(CancellationToken cancellationToken)
     {
-        var ids = await environment.Store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
-        _overdue.Set(JobFindings.OfOverdue(job.Name, ids));
-        return ids.Length > 0;
+        var overdue = await environment.Store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
+        _overdue.Set(JobFindings.OfOverdue(job.Name, overdue));
+        return overdue.Length > 0;
     }
 
     /// <summary>
@@ -123,22 +124,26 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             => state.Open is not null || (state.DueAt() is { } dueAt && (dueAt <= now || state.EventTag is null));
     }
 
-    private string? DescribeConflict(string? storedClass)
+    private Finding? DescribeConflict(string? storedClass)
     {
         if (storedClass is null || storedClass == job.Declaration.Class)
         {
             return null;
         }
 
-        return $"The classes '{storedClass}' and '{job.Declaration.Class}' both use the job name {job.Name}, and only "
-            + "the one that started last runs. Use two names, unless a deployment is renaming the class.";
+        var text = $"The classes '{storedClass}' and '{job.Declaration.Class}' both use the job name {job.Name}, and only "
+            + "the one that started last runs.";
+        return new Finding(FindingSeverity.Warning, "Shared name", $"job-name:{job.Name}", text)
+        {
+            Remedy = "Use two names, unless a deployment is renaming the class.",
+        };
     }
 
-    private void LogStartWarnings(string? conflict)
+    private void LogStartWarnings(Finding? conflict)
     {
         if (conflict is not null)
         {
-            environment.Logger.LogWarning("{Problem}", conflict);
+            environment.Logger.LogWarning("{Problem}", conflict.ToString());
         }
 
         if (job.Cron is null)

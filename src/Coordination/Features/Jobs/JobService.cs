@@ -15,8 +15,7 @@ internal sealed class JobService(JobEnvironment environment, Func<GroupContext, 
     public IEnumerable<JobMonitor> Monitors => _handlers.Select(handler => handler.Monitor);
 
     /// <summary>Gets a finding for each problem of a job or a leader service.</summary>
-    public List<Finding> Findings
-        => [.. environment.Alarms.Findings, .. _consumers.SelectMany(consumer => consumer.Problems).Select(ServiceFindings.OfWork)];
+    public List<Finding> Findings => [.. environment.Alarms.Findings, .. _consumers.SelectMany(consumer => consumer.Findings)];
 
     public override Task StartAsync(CancellationToken cancellationToken)
     {

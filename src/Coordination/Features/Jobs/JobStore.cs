@@ -97,14 +97,16 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
     }
 
     /// <summary>Returns the ids of the first jobs whose <see cref="RecurringJobState.AlarmAt"/> has passed.</summary>
-    public async Task<string[]> ListOverdueAsync(JobDefinition job, CancellationToken cancellationToken)
+    public async Task<OverdueJob[]> ListOverdueAsync(JobDefinition job, CancellationToken cancellationToken)
     {
         var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
         var entries = await store.Storage
             .ListAsync(IndexKeyOf(job, Overdue), null, MaxNamedInAlarm, descending: false, cancellationToken)
             .ConfigureAwait(false);
         var overdue = entries.Where(entry => entry.Score <= now.ToUnixTimeMilliseconds());
-        return [.. overdue.Select(entry => job.IdOf(ArgumentOf(entry)))];
+        var reads = overdue.Select(entry => GetAsync(job, ArgumentOf(entry), cancellationToken));
+        var states = await Task.WhenAll(reads).ConfigureAwait(false);
+        return Array.ConvertAll(states, state => state.ExplainAlarm());
     }
 
     /// <summary>Returns the ids of some paused jobs. It omits those that an older release has paused.</summary>

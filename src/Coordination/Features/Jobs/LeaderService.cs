@@ -99,8 +99,7 @@ internal sealed class LeaderService(
     {
         _recoveryPeriod = NextRecoveryPeriod();
         _lastFailureAt = environment.Clock.GetTimestamp();
-        var problem = $"The service of the lease {name} has failed: {failure.GetType().Name}: {failure.Message}";
-        failing.Raise(HealthProblem.Of(failure, problem));
+        failing.Raise(ServiceFindings.OfFailedWork($"leader:{name}", $"The service of the lease {name} has failed.", failure));
         logger.LogError(
             failure,
             "The service of the lease {Lease} failed, or Redis is unavailable. "

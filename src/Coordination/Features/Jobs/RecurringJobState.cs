@@ -106,6 +106,22 @@ internal sealed class RecurringJobState
         return dueTimes.Min() + options.OverdueAfter;
     }
 
+    /// <summary>Returns the reason for <see cref="AlarmAt"/>.</summary>
+    public OverdueJob ExplainAlarm()
+    {
+        var id = IdOf(Name, Argument);
+        var dropped = History.Find(run => run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp);
+        return this switch
+        {
+            { LacksTimeZone: true } => new(id, OverdueCause.UnknownTimeZone),
+            { Open.Interruptions: >= AlarmingInterruptions } => new(id, OverdueCause.Interrupted, History.FirstOrDefault()?.Error),
+            { HasDropped: true } when dropped?.Outcome == RecurringJobOutcome.Skipped => new(id, OverdueCause.Skipped),
+            { HasDropped: true } => new(id, OverdueCause.GivenUp, dropped?.Error),
+            { Open.Token: > 0 } => new(id, OverdueCause.StillRunning),
+            _ => new(id, OverdueCause.NotStarted),
+        };
+    }
+
     public RecurringJobStatus ToStatus()
     {
         var runs = History;

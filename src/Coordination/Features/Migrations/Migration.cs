@@ -196,7 +196,11 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
             catch (Exception e) when (e is not LeaseLostException && !RedisFailure.IsOutage(e))
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                return new BlockingRecord(read.Id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)]);
+                return new BlockingRecord(read.Id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)])
+                {
+                    Summary = BlockingRecord.Summarize(e),
+                    RecordName = type.Name,
+                };
             }
         }
     }

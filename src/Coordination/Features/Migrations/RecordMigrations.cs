@@ -129,25 +129,26 @@ internal sealed class RecordMigrations(
 
     private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;
 
-    private static string? FindObstacle(MigrationProgress? progress, RecurringJobStatus? job)
+    private static MigrationStatus DescribeScan(string name, string text, MigrationProgress? progress, RecurringJobStatus? job)
     {
         if (job is { IsPaused: true })
         {
-            return $"Its job '{job.Name}' is paused. Resume it.";
+            return Blocked("paused-job", $"Its job '{job.Name}' is paused. Resume it.");
         }
 
         var lastRun = job?.History.FirstOrDefault(run => run.Outcome != RecurringJobOutcome.Running);
         if (lastRun?.Outcome is RecurringJobOutcome.Failed or RecurringJobOutcome.GivenUp)
         {
-            return $"Its last run has failed: {lastRun.Error}";
+            return Blocked("failed-job", "Its last run has failed.", lastRun.Error);
         }
 
-        if (progress?.BlockingRecords.Count > 0)
-        {
-            return $"It is blocked by at least {progress.BlockingRecords.Count} of them. Change, replace or delete these records.";
-        }
+        var count = progress?.BlockingRecords.Count;
+        return count > 0
+            ? Blocked("records", $"It is blocked by at least {count} of them. Change, replace or delete these records.")
+            : MigrationStatus.Of(name, MigrationState.Running, text);
 
-        return null;
+        MigrationStatus Blocked(string cause, string obstacle, string? error = null)
+            => MigrationStatus.Of(name, MigrationState.Blocked, $"{text} {obstacle}", error) with { Cause = cause };
     }
 
     private async Task<IReadOnlyList<MigrationStatus>> CollectStatusesAsync(Func<RecordType, Task<MigrationStatus?>> getStatusAsync)
@@ -164,7 +165,7 @@ internal sealed class RecordMigrations(
             catch (Exception e) when (e is not OperationCanceledException && !RedisFailure.IsOutage(e))
             {
                 // An error in one record type must not stop the migrations of the others.
-                return new(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}': {e.Message}");
+                return MigrationStatus.Of(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}'.", e.Message);
             }
         }
     }
@@ -174,7 +175,7 @@ internal sealed class RecordMigrations(
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
         if (catalogs.Select(catalog => catalog.FindOutdatedDeclaration(_service)).OfType<string>().FirstOrDefault() is { } problem)
         {
-            return new(type.Name, MigrationState.Outdated, problem);
+            return MigrationStatus.Of(type.Name, MigrationState.Outdated, problem);
         }
 
         if (catalogs.TrueForAll(catalog => type.Changes.All(catalog.IsAppliedToAllRecords)))
@@ -188,13 +189,12 @@ internal sealed class RecordMigrations(
         var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
         if (writers is null)
         {
-            return new(type.Name, MigrationState.Waiting, $"{subject} waits until all instances have had time to report.");
+            return Waiting("reports", $"{subject} waits until all instances have had time to report.");
         }
 
         if (writers.Find(instance => instance.Lacks(type, changes)) is { } writer)
         {
-            var reason = $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.";
-            return new(type.Name, MigrationState.Waiting, reason);
+            return Waiting("writer", $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.");
         }
 
         // Any writer may run the job. One whose class has fewer properties would convert the records without the others.
@@ -203,19 +203,20 @@ internal sealed class RecordMigrations(
         {
             var reason = $"{subject} waits, because {other.Service} on {other.Process} declares other properties for this "
                 + "version. Declare all properties in every service.";
-            return new(type.Name, MigrationState.Waiting, reason);
+            return Waiting("properties", reason);
         }
 
         var progress = await new Migration(store, type).ReadProgressAsync(cancellationToken).ConfigureAwait(false);
         var job = await jobs.GetAsync(JobNameOf(type.Name), JobArgument, cancellationToken).ConfigureAwait(false);
-        var obstacle = FindObstacle(progress, job);
-        var state = obstacle is null ? MigrationState.Running : MigrationState.Blocked;
         var count = progress?.CheckedRecords ?? 0;
-        return new(type.Name, state, $"{subject} has checked {count} records. {obstacle}".TrimEnd())
+        return DescribeScan(type.Name, $"{subject} has checked {count} records.", progress, job) with
         {
             CheckedRecords = count,
             BlockingRecords = progress?.BlockingRecords ?? [],
         };
+
+        MigrationStatus Waiting(string cause, string text)
+            => MigrationStatus.Of(type.Name, MigrationState.Waiting, text) with { Cause = cause };
     }
 
     /// <summary>Makes a type's provisional changes mandatory, if all running writers declare them.</summary>

@@ -79,7 +79,7 @@ internal sealed class GroupRules(
         }
 
         var elsewhere = await ListGroupsOfAllServicesAsync(cancellationToken).ConfigureAwait(false);
-        List<string> differences = [.. added.SelectMany(own => own.FindClashes(elsewhere))];
+        List<string> differences = [.. added.SelectMany(own => own.FindClashes(elsewhere)).Select(clash => clash.ToString())];
         foreach (var dropped in earlier.Except(watcher.OwnGroups.Select(own => own.Group)))
         {
             var isRecent = elsewhere.Exists(reported => reported.Service == service && reported.Group == dropped);

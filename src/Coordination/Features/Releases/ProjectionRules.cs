@@ -8,7 +8,7 @@ internal sealed class ProjectionRules(
         projection => new Comparison($"the projection '{projection.Rows.Name}'", token => CompareAsync(projection, context, token)));
 
     /// <summary>Describes a projection that is not ready, while the service also runs without it; null if there is none.</summary>
-    public async Task<string?> FindHoldAsync(CancellationToken cancellationToken)
+    public async Task<Finding?> FindHoldAsync(CancellationToken cancellationToken)
     {
         foreach (var projection in projections)
         {
@@ -24,7 +24,9 @@ internal sealed class ProjectionRules(
             var running = reports.Where(report => report.Service == service && report.IsRunning && report.IsRecent);
             if (running.Any(report => report.Groups.All(group => group.Group != name)))
             {
-                return $"The projection '{name}' is being built. Until it is ready, the instances without it should serve.";
+                // The health check 'records' reports the same trouble.
+                var text = $"The projection '{name}' is being built. Until it is ready, the instances without it should serve.";
+                return MigrationFindings.Of(MigrationStatus.Of(name, MigrationState.Running, text));
             }
         }
 

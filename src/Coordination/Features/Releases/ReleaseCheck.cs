@@ -11,6 +11,16 @@ internal sealed record Comparison(string Subject, Func<CancellationToken, Task<I
 {
     /// <summary>Gets the function that recognizes an outage. A comparison that an outage has prevented is repeated.</summary>
     public Func<Exception, bool> IsOutage { get; init; } = RedisFailure.IsOutage;
+
+    /// <summary>Returns one finding with all differences; null if there are none.</summary>
+    /// <remarks>A difference can quote the error of a stored record.</remarks>
+    public async Task<Finding?> ExamineAsync(CancellationToken cancellationToken)
+    {
+        var differences = await RunAsync(cancellationToken).ConfigureAwait(false);
+        var error = string.Join(' ', differences);
+        var text = $"This release does not fit {Subject} in Redis.";
+        return error.Length == 0 ? null : new Finding(FindingSeverity.Warning, "Release", $"release:{Subject}", text) { Error = error };
+    }
 }
 
 /// <summary>Compares the declarations of this instance with Redis.</summary>
@@ -70,8 +80,8 @@ internal sealed class ReleaseCheck(
 
         var differences = await comparing.ConfigureAwait(false);
         var findings = await examining.ConfigureAwait(false);
-        differences.AddRange(Describe(findings, RuleLevel.RefusesStart));
-        return new ReleaseVerdict(differences, Describe(findings, RuleLevel.RefusesRelease), await holding.ConfigureAwait(false))
+        differences.AddRange(Describe(findings, FindingSeverity.Failure));
+        return new ReleaseVerdict(differences, Describe(findings, FindingSeverity.Warning), await holding.ConfigureAwait(false))
         {
             IsNewRelease = isNewRelease,
             DeclaresData = DeclaresData,
@@ -80,14 +90,17 @@ internal sealed class ReleaseCheck(
     }
 
     /// <summary>Repeats the comparisons that an outage has prevented, and returns their differences.</summary>
-    public async Task<List<string>> RepeatSkippedAsync(CancellationToken cancellationToken)
+    public async Task<List<Finding>> RepeatSkippedAsync(CancellationToken cancellationToken)
     {
-        List<string> differences = [];
+        List<Finding> differences = [];
         for (var left = _skipped.Count; left > 0 && _skipped.TryDequeue(out var comparison); left--)
         {
             try
             {
-                differences.AddRange(await comparison.RunAsync(cancellationToken).ConfigureAwait(false));
+                if (await comparison.ExamineAsync(cancellationToken).ConfigureAwait(false) is { } difference)
+                {
+                    differences.Add(difference);
+                }
             }
             catch (Exception e) when (comparison.IsOutage(e) || IsLackOfMemory(e))
             {
@@ -107,7 +120,7 @@ internal sealed class ReleaseCheck(
     {
         var runs = deployment.Primaries.Select(primary => Servers.ExamineAsync(primary, cancellationToken));
         var findings = await Task.WhenAll(runs).ConfigureAwait(false);
-        return Describe(findings.SelectMany(ofServer => ofServer), RuleLevel.RefusesRelease);
+        return Describe(findings.SelectMany(ofServer => ofServer), FindingSeverity.Warning);
     }
 
     /// <summary>Stores what later releases must be compared with. Call it only after the instance has been admitted.</summary>
@@ -120,11 +133,11 @@ internal sealed class ReleaseCheck(
 
     private static bool IsLackOfMemory(Exception failure) => failure.GetBaseException() is OutOfMemoryException;
 
-    private static List<string> Describe(IEnumerable<ServerFinding> findings, RuleLevel level)
-        => [.. findings.Where(finding => finding.Rule.Level == level).Select(finding => finding.ToString())];
+    private static List<string> Describe(IEnumerable<Finding> findings, FindingSeverity severity)
+        => [.. findings.Where(finding => finding.Severity == severity).Select(finding => finding.ToString())];
 
     // A skipped server needs no repetition, because the health check 'redis-server' applies the same rules.
-    private async Task<List<ServerFinding>> ExamineServersAsync(CancellationToken cancellationToken)
+    private async Task<List<Finding>> ExamineServersAsync(CancellationToken cancellationToken)
     {
         var runs = deployment.Primaries.Select(primary => TryAsync(
             $"the server {primary.Address}", token => Servers.ExamineAsync(primary, token), onSkip: null, cancellationToken));

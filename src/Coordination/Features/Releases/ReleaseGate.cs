@@ -19,11 +19,14 @@ internal sealed class ReleaseGate(
     private static readonly TimeSpan s_rememberInterval = TimeSpan.FromSeconds(10);
 
     private readonly TaskCompletionSource _admitted = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile string? _hold;
-    private volatile string[] _lateDifferences = [];
+    private volatile Finding? _hold;
+    private volatile Finding[] _lateDifferences = [];
     private bool _hasBegun;
     private int _rememberedCount = -1;
     private Deadline _nextRemembering = new(TimeProvider.System, TimeSpan.Zero);
+
+    /// <summary>Gets the finding about an instance that has not been admitted yet.</summary>
+    public static Finding NotPassed { get; } = new(FindingSeverity.Warning, "Release", "not-admitted", "The release check has not passed.");
 
     /// <inheritdoc cref="ReleaseDeclaration.IsTool"/>
     public required bool IsTool { get; init; }
@@ -41,10 +44,10 @@ internal sealed class ReleaseGate(
     public required Func<IEnumerable<ReleaseGate>> ListGates { get; init; }
 
     /// <summary>Gets the reason why this instance must not replace others yet; null if it may. It then stays null.</summary>
-    public string? Hold => _hold;
+    public Finding? Hold => _hold;
 
     /// <summary>Gets the differences that were found after the admission, because an outage had delayed their comparisons.</summary>
-    public IReadOnlyList<string> LateDifferences => _lateDifferences;
+    public IReadOnlyList<Finding> LateDifferences => _lateDifferences;
 
     /// <exception cref="ReleaseRefusedException">The release cannot work with Redis.</exception>
     public async Task StartingAsync(CancellationToken cancellationToken)
@@ -235,15 +238,16 @@ internal sealed class ReleaseGate(
     private async Task RepeatSkippedAsync(CancellationToken cancellationToken)
     {
         var differences = await check.RepeatSkippedAsync(cancellationToken).ConfigureAwait(false);
-        foreach (var difference in differences.Except(_lateDifferences))
+        foreach (var difference in differences.ExceptBy(_lateDifferences.Select(known => known.Key), found => found.Key))
         {
             if (OnlyWarns)
             {
-                Warn(difference);
+                Warn(difference.ToString());
                 continue;
             }
 
-            logger.LogError("The release check would have refused this release, but an outage delayed it. {Problem}", difference);
+            logger.LogError(
+                "The release check would have refused this release, but an outage delayed it. {Problem}", difference.ToString());
             _lateDifferences = [.. _lateDifferences, difference];
         }
     }

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Differences">The reasons why this instance cannot work.</param>
 /// <param name="Risks">The reasons why the servers would lose its commits.</param>
 /// <param name="Hold">The reason why it must not replace other instances yet; null if it may.</param>
-internal sealed record ReleaseVerdict(List<string> Differences, List<string> Risks, string? Hold = null)
+internal sealed record ReleaseVerdict(List<string> Differences, List<string> Risks, Finding? Hold = null)
 {
     /// <summary>Gets a value indicating whether the release has never been admitted. A restart passes despite the risks.</summary>
     public bool IsNewRelease { get; init; }

@@ -15,7 +15,8 @@ internal sealed class GroupWatcher : BackgroundService
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
     private readonly StrandedGroups _stranded;
-    private volatile string[] _clashes = [];
+    private readonly TaskCompletionSource _firstCheck = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile Finding[] _clashes = [];
     private bool _hasLoggedDenial;
 
     public GroupWatcher(
@@ -50,10 +51,16 @@ internal sealed class GroupWatcher : BackgroundService
     public IReadOnlyList<ServiceGroup> OwnGroups { get; set; }
 
     /// <summary>Gets the findings that degrade the health.</summary>
-    public IEnumerable<Finding> Findings => _clashes
-        .Select(ServiceFindings.OfWork)
-        .Concat(_stranded.Findings)
-        .OrderBy(finding => finding.Key, StringComparer.Ordinal);
+    public IEnumerable<Finding> Findings => _clashes.Concat(_stranded.Findings).OrderBy(finding => finding.Key, StringComparer.Ordinal);
+
+    /// <summary>Gets a task that completes when the work of earlier releases is known, or this instance cannot find it.</summary>
+    public Task FirstCheck => _firstCheck.Task;
+
+    /// <inheritdoc cref="StrandedGroups.Former"/>
+    public IEnumerable<KnownGroup> FormerGroups => _stranded.Former;
+
+    /// <inheritdoc cref="StrandedGroups.Idle"/>
+    public IEnumerable<KnownGroup> IdleGroups => _stranded.Idle;
 
     /// <inheritdoc cref="StrandedGroups.Unhandled"/>
     public IEnumerable<ConsumerGroupStatus> Unhandled => _stranded.Unhandled;
@@ -69,12 +76,14 @@ internal sealed class GroupWatcher : BackgroundService
             // A standby may have another release than the active region, and runs no group.
             _clashes = [];
             _stranded.Clear();
+            _firstCheck.TrySetResult();
             return;
         }
 
         var active = await _directory.ListActiveAsync(cancellationToken).ConfigureAwait(false);
         UpdateClashes(active);
         await _stranded.UpdateAsync(active, cancellationToken).ConfigureAwait(false);
+        _firstCheck.TrySetResult();
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
@@ -87,17 +96,22 @@ internal sealed class GroupWatcher : BackgroundService
     private void UpdateClashes(ActiveGroups active)
     {
         var clashes = OwnGroups.SelectMany(own => own.FindClashes(active.Groups)).ToList();
-        foreach (var clash in clashes.Except(_clashes))
+        foreach (var clash in clashes.ExceptBy(_clashes.Select(known => known.Key), found => found.Key))
         {
-            _logger.LogWarning("{Problem}", clash);
+            _logger.LogWarning("{Problem}", clash.ToString());
         }
 
         // After an outage, the other service may not have reported yet.
-        _clashes = active.IsComplete ? [.. clashes] : [.. clashes.Union(_clashes)];
+        _clashes = active.IsComplete ? [.. clashes] : [.. clashes.UnionBy(_clashes, clash => clash.Key)];
     }
 
     private void LogFailure(Exception failure)
     {
+        if (!RedisFailure.IsOutage(failure))
+        {
+            _firstCheck.TrySetResult();
+        }
+
         // The connection already logs an outage, but nothing else would reveal a missing permission.
         var isFirstDenial = PermissionDenied.Is(failure) && !_hasLoggedDenial;
         _hasLoggedDenial |= isFirstDenial;

@@ -32,6 +32,15 @@ internal sealed record InstanceReport(
     /// <summary>Gets the streams whose events have a fairness key. Version 0.3 of the library does not report them.</summary>
     public string[]? StreamsWithTenants { get; init; }
 
+    /// <inheritdoc cref="StrandedGroups.Former"/>
+    public KnownGroup[]? FormerGroups { get; init; }
+
+    /// <summary>Gets a value indicating whether the instance has yet to look for the groups of earlier releases.</summary>
+    public bool IsSearching { get; init; }
+
+    /// <summary>Gets a value indicating whether nothing waits for the program, because it has no endpoint, group or job.</summary>
+    public bool MayEnd { get; init; }
+
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
 
@@ -63,6 +72,7 @@ internal sealed record InstanceReport(
         return Streams.All(stream => IsName(stream?.Name))
             && Extensions.All(extension => IsName(extension?.Name) && extension.Steps.All(IsName))
             && Groups.All(group => group is not null)
+            && (FormerGroups ?? []).All(group => IsName(group?.Stream.Name))
             && (Handlers ?? []).All(handler => handler is not null)
             && (Classes ?? []).All(handler => handler is not null)
             && Jobs.All(job => IsName(job?.Name))
@@ -112,6 +122,8 @@ internal sealed record FailedCheck(string Name, string? Description, bool IsUnhe
     /// <summary>Gets the findings that the description consists of; null if the check or its release has only a description.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Finding[]? Findings { get; init; }
+
+    public static FailedCheck Of(string name, Finding finding) => new(name, finding.ToString()) { Findings = [finding] };
 }
 
 [JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]

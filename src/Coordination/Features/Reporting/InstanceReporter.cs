@@ -29,20 +29,27 @@ internal sealed class InstanceReporter(
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_contentionInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_searchTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_lastReportTimeout = TimeSpan.FromSeconds(1);
     private static readonly RedisScript s_reportScript
         = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly bool _isDevelopment = host?.IsDevelopment() == true;
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
-    private volatile string? _failure;
+    private volatile Finding? _failure;
+    private volatile bool _hasReportedSearch;
     private long? _startBeganAt;
 
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
-    public string? Failure => _failure;
+    public Finding? Failure => _failure;
+
+    /// <summary>Gets a value indicating whether the application answers HTTP requests.</summary>
+    public bool HasEndpoints { get; init; }
 
     public InstanceReport Describe()
     {
+        // This is read before the results of the search.
+        var isSearching = !groups.FirstCheck.IsCompleted;
         var streamReports = events.Streams.Select(StreamReport.Of).UnionBy(groups.StrandedStreams, stream => stream.Name);
         var classes = groups.OwnGroups
             .Where(own => own.IsExclusive)
@@ -66,6 +73,9 @@ internal sealed class InstanceReporter(
             FailedChecks: _failedChecks)
         {
             Classes = [.. classes],
+            FormerGroups = [.. groups.FormerGroups],
+            IsSearching = isSearching,
+            MayEnd = !HasEndpoints && groups.OwnGroups.Count == 0 && consumers.Registrations.Count == 0 && !jobReports.Any(),
             StreamsWithTenants = [.. events.StreamsWithTenants],
             Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,
 
@@ -77,7 +87,9 @@ internal sealed class InstanceReporter(
     /// <summary>Runs the health checks, and stores the report.</summary>
     public async Task ReportAsync(CancellationToken cancellationToken)
     {
+        var search = groups.ExecuteTask is null ? Task.CompletedTask : groups.FirstCheck.WaitAsync(s_searchTimeout, cancellationToken);
         _failedChecks = await RunChecksAsync(cancellationToken).ConfigureAwait(false);
+        await search.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await StoreAsync(Describe(), cancellationToken).ConfigureAwait(false);
         _failure = null;
     }
@@ -110,7 +122,7 @@ internal sealed class InstanceReporter(
             s_interval,
             clock,
             () => ReportAsync(stoppingToken),
-            e => _failure = HealthProblem.Of(e, e.Message),
+            NoteFailure,
             stoppingToken,
             startNow: true).ConfigureAwait(false);
         await contention.ConfigureAwait(false);
@@ -120,13 +132,18 @@ internal sealed class InstanceReporter(
         await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Reports more often while callers wait for locks, so that the dashboard and the pages show them at once.</summary>
+    /// <summary>Reports early while callers wait for locks, and after the search, so that the pages show these at once.</summary>
     private Task ReportContentionAsync(CancellationToken stoppingToken) => Loop.EveryAsync(
         s_contentionInterval,
         clock,
-        () => WaiterCount.ReadAll().Any() ? StoreAsync(Describe(), stoppingToken) : Task.CompletedTask,
-        e => _failure = HealthProblem.Of(e, e.Message),
+        () => HasNews() ? StoreAsync(Describe(), stoppingToken) : Task.CompletedTask,
+        NoteFailure,
         stoppingToken);
+
+    private bool HasNews() => WaiterCount.ReadAll().Any() || (_hasReportedSearch && groups.FirstCheck.IsCompleted);
+
+    private void NoteFailure(Exception failure)
+        => _failure = ServiceFindings.OfFailedWork("unreported", "This instance cannot store its report.", failure);
 
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
     {
@@ -134,7 +151,9 @@ internal sealed class InstanceReporter(
         if (_startBeganAt is { } began && lifetime?.ApplicationStarted.IsCancellationRequested == false)
         {
             var isSlow = clock.GetElapsedTime(began) >= s_interval;
-            return isSlow ? [new FailedCheck("start", "The hosted services have not all started yet.")] : [];
+            var key = $"starting:{migrations.DescribeInstance().Service}";
+            var finding = new Finding(FindingSeverity.Warning, "Starting", key, "The hosted services have not all started yet.");
+            return isSlow ? [FailedCheck.Of("start", finding)] : [];
         }
 
         if (probe is not null)
@@ -144,16 +163,17 @@ internal sealed class InstanceReporter(
 
         var findings = Finding.Distinct(
         [
-            .. consumers.Failures.Select(ServiceFindings.OfWork),
+            .. consumers.Findings,
             .. groups.Findings,
             .. groups.Unhandled.SelectMany(one => StreamFindings.OfDeadLetters(one.Stream, one.DeadLetters, FindingLimits.OfObservers)),
             .. jobs.Findings,
         ]);
-        return findings.ConvertAll(finding => new FailedCheck("background work", finding.ToString()) { Findings = [finding] });
+        return findings.ConvertAll(finding => FailedCheck.Of("background work", finding));
     }
 
     private async Task StoreAsync(InstanceReport report, CancellationToken cancellationToken)
     {
+        _hasReportedSearch = report.IsSearching;
         if (deployment.IsStandby)
         {
             return;

@@ -15,8 +15,8 @@ internal sealed record ServiceGroup(string Service, ConsumerGroupRegistration Gr
     public bool IsExclusive => Classes.Length > 0 && !IsShared;
 
     /// <summary>Describes each other service that uses this name for other classes.</summary>
-    public IEnumerable<string> FindClashes(IEnumerable<ServiceGroup> all)
-        => all.Where(ClashesWith).Select(other => DescribeClash(other.Service)).Distinct();
+    public IEnumerable<Finding> FindClashes(IEnumerable<ServiceGroup> all)
+        => all.Where(ClashesWith).Select(other => other.Service).Distinct().Select(DescribeClash);
 
     private bool ClashesWith(ServiceGroup other)
     {
@@ -32,14 +32,18 @@ internal sealed record ServiceGroup(string Service, ConsumerGroupRegistration Gr
     private bool HasClass(string reported)
         => Classes.Any(own => own == reported || own.EndsWith($", {reported}", StringComparison.Ordinal));
 
-    // Both services produce the same text, so that the page for operators shows it once.
-    private string DescribeClash(string otherService)
+    // Both services produce the same key, so that the page for operators shows it once.
+    private Finding DescribeClash(string otherService)
     {
-        var services = string.Join(" and ", new[] { Service, otherService }.Order(StringComparer.Ordinal));
+        var services = new[] { Service, otherService }.Order(StringComparer.Ordinal).ToList();
         var problem = IsLeader
             ? $"the leader service '{Group.Group}', so only one would run. Pass another name to AddLeaderService"
             : $"the group '{Group.Group}' of {Group.Stream}, so each would get only some events. Pass another group name to AddHandler";
-        return $"The services {services} both have {problem} in the newer service. "
-            + $"If that service takes over the work, or was renamed, add redis.Shares(\"{Group.Group}\") instead.";
+        var key = $"shared-group:{Group.Stream}:{Group.Group}:{string.Join(':', services)}";
+        var text = $"The services {services[0]} and {services[1]} both have {problem} in the newer service.";
+        return new Finding(FindingSeverity.Warning, "Shared group", key, text)
+        {
+            Remedy = $"If that service takes over the work, or was renamed, add redis.Shares(\"{Group.Group}\") instead.",
+        };
     }
 }

@@ -21,6 +21,7 @@ internal sealed class StrandedGroups(
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromMinutes(1);
 
     private readonly ConcurrentDictionary<KnownGroup, long> _idleSince = new();
+    private readonly ConcurrentDictionary<KnownGroup, ConsumerGroupStatus> _former = new();
     private readonly ConcurrentDictionary<KnownGroup, Finding> _problems = new();
     private readonly ConcurrentDictionary<KnownGroup, ConsumerGroupStatus> _unhandled = new();
     private readonly ConcurrentDictionary<string, bool> _deniedStreams = new(StringComparer.Ordinal);
@@ -31,8 +32,17 @@ internal sealed class StrandedGroups(
     /// <summary>Gets the groups whose stream has dead letters, although no service handles it any more.</summary>
     public IEnumerable<ConsumerGroupStatus> Unhandled => _unhandled.Values;
 
-    /// <summary>Gets the streams with stranded work or such dead letters.</summary>
-    public IEnumerable<StreamReport> Streams => _problems.Keys.Union(_unhandled.Keys).Select(group => group.Stream);
+    /// <summary>Gets the groups of earlier releases that still exist, and that no other service runs.</summary>
+    /// <remarks>They need no grace period. Otherwise, their dead letters would vanish from the page after each such release.</remarks>
+    public IEnumerable<KnownGroup> Former => _former.Keys;
+
+    /// <summary>Gets those of the <see cref="Former"/> groups that no instance runs.</summary>
+    public IEnumerable<KnownGroup> Idle => Former.Where(_idleSince.ContainsKey);
+
+    /// <summary>Gets the streams with stranded work, or with the dead letters of a former group.</summary>
+    public IEnumerable<StreamReport> Streams => _former
+        .Where(former => former.Value.DeadLetters > 0 || _problems.ContainsKey(former.Key))
+        .Select(former => former.Key.Stream);
 
     public async Task UpdateAsync(ActiveGroups active, CancellationToken cancellationToken)
     {
@@ -44,23 +54,22 @@ internal sealed class StrandedGroups(
             await directory.RememberAsync(service, group, cancellationToken).ConfigureAwait(false);
         }
 
-        var running = active.Groups.Select(group => group.Group).ToHashSet();
-        var idle = known
-            .Except(ownGroups)
-            .Where(group => !running.Contains(group.ToRegistration()))
-            .ToList();
-        foreach (var group in _idleSince.Keys.Union(_problems.Keys).Union(_unhandled.Keys).Except(idle))
+        var ofOthers = active.Groups.Where(group => group.Service != service).Select(group => group.Group);
+        var own = ownGroups.Select(group => group.ToRegistration());
+        var former = known.ExceptBy(own.Concat(ofOthers), group => group.ToRegistration()).ToList();
+        foreach (var group in _idleSince.Keys.Union(_former.Keys).Except(former))
         {
             Reset(group);
         }
 
         // The checks run concurrently, so that an unavailable shard affects no other stream.
-        await Task.WhenAll(idle.Select(group => CheckAsync(group, active, cancellationToken))).ConfigureAwait(false);
+        await Task.WhenAll(former.Select(group => CheckAsync(group, active, cancellationToken))).ConfigureAwait(false);
     }
 
     public void Clear()
     {
         _idleSince.Clear();
+        _former.Clear();
         _problems.Clear();
         _unhandled.Clear();
     }
@@ -68,12 +77,7 @@ internal sealed class StrandedGroups(
     private async Task CheckAsync(KnownGroup group, ActiveGroups active, CancellationToken cancellationToken)
     {
         var stream = events.AddFormerStream(group.Stream.ToStream());
-        var idleSince = _idleSince.GetOrAdd(group, clock.GetTimestamp());
-        if (!active.IsComplete || clock.GetElapsedTime(idleSince) < s_gracePeriod)
-        {
-            return;
-        }
-
+        var isRetired = MeasureIdleTime(group, active) >= s_gracePeriod && active.IsComplete;
         ConsumerGroupStatus? status;
         try
         {
@@ -81,19 +85,48 @@ internal sealed class StrandedGroups(
         }
         catch (Exception e) when (PermissionDenied.Is(e))
         {
-            _problems.TryRemove(group, out _);
-            _unhandled.TryRemove(group, out _);
-            LogDenialOnce(group);
+            Withdraw(group);
+            if (isRetired)
+            {
+                LogDenialOnce(group);
+            }
+
             return;
         }
 
         if (status is null or { IsExternal: true })
         {
-            Reset(group);
-            await directory.ForgetAsync(service, group, cancellationToken).ConfigureAwait(false);
+            Withdraw(group);
+            if (isRetired)
+            {
+                await directory.ForgetAsync(service, group, cancellationToken).ConfigureAwait(false);
+            }
+
             return;
         }
 
+        _former[group] = status;
+        if (isRetired)
+        {
+            UpdateFindings(group, status, active);
+        }
+    }
+
+    private TimeSpan MeasureIdleTime(KnownGroup group, ActiveGroups active)
+    {
+        if (!active.Groups.Any(running => running.Group == group.ToRegistration()))
+        {
+            return clock.GetElapsedTime(_idleSince.GetOrAdd(group, clock.GetTimestamp()));
+        }
+
+        _idleSince.TryRemove(group, out _);
+        _problems.TryRemove(group, out _);
+        _unhandled.TryRemove(group, out _);
+        return TimeSpan.Zero;
+    }
+
+    private void UpdateFindings(KnownGroup group, ConsumerGroupStatus status, ActiveGroups active)
+    {
         UpdateDeadLetters(group, status, active);
         if (GroupFindings.OfRetired(status) is not { } finding)
         {
@@ -101,10 +134,12 @@ internal sealed class StrandedGroups(
             return;
         }
 
-        if (_problems.TryAdd(group, finding))
+        if (!_problems.ContainsKey(group))
         {
             logger.LogWarning("{Problem}", finding.ToString());
         }
+
+        _problems[group] = finding;
     }
 
     private void UpdateDeadLetters(KnownGroup group, ConsumerGroupStatus status, ActiveGroups active)
@@ -122,6 +157,12 @@ internal sealed class StrandedGroups(
     private void Reset(KnownGroup group)
     {
         _idleSince.TryRemove(group, out _);
+        Withdraw(group);
+    }
+
+    private void Withdraw(KnownGroup group)
+    {
+        _former.TryRemove(group, out _);
         _problems.TryRemove(group, out _);
         _unhandled.TryRemove(group, out _);
     }

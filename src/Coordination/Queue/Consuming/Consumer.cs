@@ -41,20 +41,21 @@ internal sealed class Consumer
 
     public ConsumerGroupRegistration Registration => new(_group.Stream.Name, _group.Name);
 
-    /// <summary>Gets a message for each problem that degrades the health.</summary>
-    public IEnumerable<string> Problems
+    /// <summary>Gets a finding for each problem that degrades the health.</summary>
+    public IEnumerable<Finding> Findings
     {
         get
         {
-            var problems = _group.Failures.Descriptions;
+            var findings = _group.Failures.Findings;
             if (_abandoned == 0)
             {
-                return problems;
+                return findings;
             }
 
-            return problems.Append(
-                $"{_abandoned} handlers of group {_group.Name} of {_group.Stream.Name} have exceeded the HandlerTimeout "
-                + "or lost their events, and ignore their cancellation.");
+            var key = $"abandoned-handlers:{_group.Stream.Name}:{_group.Name}";
+            var text = $"{_abandoned} handlers of group {_group.Name} of {_group.Stream.Name} have exceeded the HandlerTimeout "
+                + "or lost their events, and ignore their cancellation.";
+            return findings.Append(new Finding(FindingSeverity.Warning, "Failing", key, text));
         }
     }
 

@@ -73,9 +73,9 @@ internal sealed class ConsumerGroupService : ConsumerService
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
 
     /// <summary>
-    /// Gets an error message for each kind of work that a group in this instance keeps trying without success.
+    /// Gets a finding for each kind of work that a group in this instance keeps trying without success.
     /// </summary>
-    public IEnumerable<string> Failures => _groups.SelectMany(group => group.Problems);
+    public IEnumerable<Finding> Findings => _groups.SelectMany(group => group.Findings);
 
     public override async Task StartAsync(CancellationToken cancellationToken)
     {

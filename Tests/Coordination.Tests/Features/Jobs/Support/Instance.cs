@@ -48,6 +48,14 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
 
     public async Task<bool> IsDegradedAsync() => (await HealthAsync()).Status == HealthStatus.Degraded;
 
+    /// <summary>Returns whether the instance has raised an alarm whose key starts with a text, and has logged it.</summary>
+    public bool HasRaised(LogLevel level, string key)
+    {
+        var findings = host.Services.GetRequiredService<DeploymentRoot>().JobService.Findings;
+        return findings.Exists(
+            finding => finding.Key.StartsWith(key, StringComparison.Ordinal) && HasLogged(level, finding.Text.TrimEnd('.')));
+    }
+
     public bool HasLogged(LogLevel level, string text)
         => log.Lines.Any(line => line.Level == level && line.Text.Contains(text, StringComparison.Ordinal));
 

@@ -189,7 +189,7 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
     private static async Task<bool> IsScanningAsync(DeskInstance instance)
     {
         var statuses = await instance.Host.Get<IRecordMigrations>().ListAsync();
-        return statuses.Any(status => status.Description.Contains("has read", StringComparison.Ordinal));
+        return statuses.Any(status => status.Cause == "scan");
     }
 
     private Task AppendToQuietTicketAsync()

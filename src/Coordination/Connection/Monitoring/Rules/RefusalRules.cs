@@ -18,7 +18,7 @@ internal static class RefusalRules
         new(
             "missing-command",
             "The library needs streams and scripts, and SCAN for migrations and projections. "
-            + "Enable these commands, or use another server.",
+            + "Enable these commands, or use another server. A database that does not exist refuses them too.",
             Servers(s => s.MissingCommands.Count > 0, s => $"does not offer {string.Join(", ", s.MissingCommands)}"),
             RuleLevel.RefusesStart),
         new(

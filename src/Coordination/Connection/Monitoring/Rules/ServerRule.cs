@@ -11,15 +11,21 @@ namespace AspireRedis.Coordination;
 /// <param name="Level">The effect of the problem on the start of a service.</param>
 internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find, RuleLevel Level = RuleLevel.Reports)
 {
+    /// <summary>The start of the key of each finding about the servers.</summary>
+    public const string KeyPrefix = "server:";
+
     public static IReadOnlyList<ServerRule> All { get; } =
         [.. RefusalRules.All, .. ResourceRules.All, .. ReplicationRules.All, .. SentinelRules.All, .. ClusterRules.All, .. AccessRules.All];
 
     /// <summary>Applies all rules, and returns one finding for each rule that is broken.</summary>
-    public static List<ServerFinding> Examine(DeploymentFacts facts)
-    {
-        var findings = All.Select(rule => new ServerFinding(rule, [.. rule.Find(facts).Distinct()]));
-        return [.. findings.Where(finding => finding.Problems.Count > 0)];
-    }
+    public static List<Finding> Examine(DeploymentFacts facts) => [.. All.Select(rule => rule.Apply(facts)).OfType<Finding>()];
+
+    /// <summary>Returns the rules that are broken.</summary>
+    public static List<ServerRule> BrokenBy(DeploymentFacts facts) => [.. All.Where(rule => rule.Find(facts).Any())];
+
+    /// <summary>Returns a finding about the servers, which also holds for every other service.</summary>
+    public static Finding About(string id, string text, FindingSeverity severity = FindingSeverity.Warning)
+        => new(severity, "Servers", KeyPrefix + id, text) { View = "servers" };
 
     /// <summary>Returns a search for the servers that meet a condition.</summary>
     public static ProblemSearch Servers(Func<ServerReading, bool> isWrong, Func<ServerReading, string> describe)
@@ -33,6 +39,16 @@ internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find, 
     /// <summary>Returns a search that applies only to some deployments.</summary>
     public static ProblemSearch When(Func<DeploymentFacts, bool> applies, ProblemSearch search)
         => facts => applies(facts) ? search(facts) : [];
+
+    public List<ServerProblem> ListProblems(DeploymentFacts facts) => [.. Find(facts).Distinct()];
+
+    /// <summary>Returns null if the rule holds. The finding is a failure only at the level <see cref="RuleLevel.RefusesStart"/>.</summary>
+    public Finding? Apply(DeploymentFacts facts)
+    {
+        var problems = ListProblems(facts);
+        var severity = Level == RuleLevel.RefusesStart ? FindingSeverity.Failure : FindingSeverity.Warning;
+        return problems is [] ? null : About(Id, string.Join(' ', problems), severity) with { Remedy = Advice };
+    }
 }
 
 /// <summary>Specifies what the release check does about a broken <see cref="ServerRule"/>.</summary>
@@ -57,10 +73,4 @@ internal delegate IEnumerable<ServerProblem> ProblemSearch(DeploymentFacts facts
 internal sealed record ServerProblem(string Subject, string Description)
 {
     public override string ToString() => $"{Subject} {Description}.";
-}
-
-/// <summary>A broken rule with all occurrences of its problem.</summary>
-internal sealed record ServerFinding(ServerRule Rule, IReadOnlyList<ServerProblem> Problems)
-{
-    public override string ToString() => $"{string.Join(' ', Problems)} {Rule.Advice}";
 }

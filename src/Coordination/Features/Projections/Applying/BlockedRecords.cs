@@ -21,7 +21,7 @@ internal sealed class BlockedRecords(Projection projection)
         var positions = await Task.WhenAll(entries.Select(entry => ReadAsync(entry, cancellationToken))).ConfigureAwait(false);
         var now = projection.Store.Clock.GetUtcNow();
         var alarming = positions.OfType<HistoryPosition>().Where(position => (position.Failure!.QuietUntil ?? now) <= now);
-        return [.. alarming.Select(position => new BlockingRecord(position.Id!, position.Failure!.Text))];
+        return [.. alarming.Select(position => position.Failure!.ToRecord(position.Id!))];
     }
 
     /// <summary>Retries records until the end of the list, or until a page of them has failed again.</summary>

@@ -35,4 +35,13 @@ internal sealed record HistoryPosition(
 /// <summary>The reason why a record is blocked.</summary>
 /// <param name="Text">A text for operators, which names the record and the event.</param>
 /// <param name="QuietUntil">The time until which another instance may still apply the event without an alarm; null for none.</param>
-internal sealed record EventFailure(string Text, DateTimeOffset? QuietUntil = null);
+internal sealed record EventFailure(string Text, DateTimeOffset? QuietUntil = null)
+{
+    /// <inheritdoc cref="BlockingRecord.Summary"/>
+    public string? Summary { get; init; }
+
+    /// <inheritdoc cref="BlockingRecord.RecordName"/>
+    public string? RecordName { get; init; }
+
+    public BlockingRecord ToRecord(string id) => new(id, Text) { Summary = Summary, RecordName = RecordName };
+}

@@ -175,7 +175,9 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
             var start = await _reader.ReadStartAsync(record).ConfigureAwait(false);
             if (start.Id is null)
             {
-                throw new InvalidDataException($"The deletion of a '{source.Type.Name}' cannot be applied. {cause.Message}", cause);
+                // The page shows this message, and cannot look up the hidden values of a deleted record.
+                var summary = BlockingRecord.Summarize(cause);
+                throw new InvalidDataException($"The deletion of a '{source.Type.Name}' cannot be applied. {summary}", cause);
             }
 
             var position = start.Position ?? new HistoryPosition { LastDeletion = HistoryPosition.NoDeletion };
@@ -184,8 +186,8 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
                 position = position with { Count = 0, Id = start.Id };
             }
 
-            var text = $"Event {position.Count + 1} of '{source.Type.KeyOf(start.Id)}' cannot be applied. {cause.Message}";
-            var failure = FailureOf(text, cause, position.Failure);
+            var heading = $"Event {position.Count + 1} of '{source.Type.KeyOf(start.Id)}' cannot be applied.";
+            var failure = FailureOf(heading, cause, position.Failure);
             var blocked = new HistorySlice(start, position with { Failure = failure }, Length: 0, Evidence: default);
             if (await projection.Writer.WriteAsync(pass, [blocked]).ConfigureAwait(false) is [])
             {
@@ -198,13 +200,17 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
                     cause, "The projection {Projection} is blocked: {Reason}", projection.Rows.Name, failure.Text);
             }
 
-            return new InvalidDataException($"The projection '{projection.Rows.Name}' is blocked: {text}", cause);
+            return new InvalidDataException($"The projection '{projection.Rows.Name}' is blocked: {heading} {cause.Message}", cause);
         }
     }
 
-    private EventFailure FailureOf(string text, Exception cause, EventFailure? earlier)
+    private EventFailure FailureOf(string heading, Exception cause, EventFailure? earlier)
     {
-        var failure = new EventFailure(FailureText.Shorten(text, MaxErrorLength));
+        var failure = new EventFailure(FailureText.Shorten($"{heading} {cause.Message}", MaxErrorLength))
+        {
+            Summary = FailureText.Shorten($"{heading} {BlockingRecord.Summarize(cause)}", MaxErrorLength),
+            RecordName = source.Type.Name,
+        };
         if (cause.InnerException is not StreamDecodeException { UnknownFormat: not null })
         {
             return failure;

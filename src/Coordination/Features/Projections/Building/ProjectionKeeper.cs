@@ -99,12 +99,12 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
         if (projection.IsOutdated(build))
         {
             var difference = await projection.Identity.DescribeDifferenceAsync(build!, cancellationToken).ConfigureAwait(false);
-            return new MigrationStatus(Name, MigrationState.Outdated, difference);
+            return MigrationStatus.Of(Name, MigrationState.Outdated, difference);
         }
 
         if (build is not { AcceptsChanges: true })
         {
-            return new MigrationStatus(Name, MigrationState.Running, $"The build of the projection '{Name}' is starting.");
+            return MigrationStatus.Of(Name, MigrationState.Running, $"The build of the projection '{Name}' is starting.");
         }
 
         var blocked = await _blocked.ListAsync(cancellationToken).ConfigureAwait(false);
@@ -112,18 +112,15 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
             + "Deploy a fix.";
         if (build.Phase == BuildPhase.Ready)
         {
-            return blocked is [] ? null : new MigrationStatus(Name, MigrationState.Blocked, failure) { BlockingRecords = blocked };
+            return blocked is [] ? null : MigrationStatus.Of(Name, MigrationState.Blocked, failure) with { BlockingRecords = blocked };
         }
 
         var progress = await HistoryScan.ReadProgressAsync(projection, cancellationToken).ConfigureAwait(false);
         var text = $"The build of the projection '{Name}' has read {progress.Records} histories.";
-        var running = new MigrationStatus(Name, MigrationState.Running, text) { CheckedRecords = progress.Records };
-        if (blocked is [])
-        {
-            return running;
-        }
-
-        return running with { State = MigrationState.Blocked, Description = $"{text} {failure}", BlockingRecords = blocked };
+        var status = blocked is []
+            ? MigrationStatus.Of(Name, MigrationState.Running, text)
+            : MigrationStatus.Of(Name, MigrationState.Blocked, $"{text} {failure}");
+        return status with { Cause = "scan", CheckedRecords = progress.Records, BlockingRecords = blocked };
     }
 
     private List<GroupContext> CreateGroups()
@@ -287,8 +284,8 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
     {
         if (!RedisFailure.IsOutage(failure) && failure is not CoordinationException { IsTransient: true })
         {
-            var description = $"This instance cannot run the projection '{Name}': {failure.Message}";
-            Report(new MigrationStatus(Name, MigrationState.Blocked, description));
+            var text = $"This instance cannot run the projection '{Name}'.";
+            Report(MigrationStatus.Of(Name, MigrationState.Blocked, text, Finding.ErrorOf(failure)), failure);
             return;
         }
 
@@ -307,13 +304,13 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
         }
     }
 
-    private void Report(MigrationStatus? status)
+    private void Report(MigrationStatus? status, Exception? failure = null)
     {
         var earlier = _status;
         _status = status;
         if (status is { State: not MigrationState.Running } && status.State != earlier?.State)
         {
-            projection.Logger.LogWarning("{Problem}", status.Description);
+            projection.Logger.LogWarning(failure, "{Problem}", status.Description);
         }
     }
 }

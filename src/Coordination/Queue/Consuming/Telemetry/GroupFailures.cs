@@ -13,8 +13,8 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
 
     private readonly ConcurrentDictionary<(StreamPart Part, string Work), LastFailure> _current = new();
 
-    /// <summary>Gets an error message for each kind of work that is failing.</summary>
-    public IEnumerable<string> Descriptions
+    /// <summary>Gets a finding for each kind of work that is failing.</summary>
+    public IEnumerable<Finding> Findings
     {
         get
         {
@@ -23,7 +23,8 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
             {
                 if (IsRecent(last.At) && described.Add(work))
                 {
-                    yield return HealthProblem.Of(last.Failure, $"Group {group} of {part.Stream} cannot {work}: {last.Failure.Message}");
+                    var key = $"failing:{part.Stream}:{group}:{work}";
+                    yield return ServiceFindings.OfFailedWork(key, $"Group {group} of {part.Stream} cannot {work}.", last.Failure);
                 }
             }
         }

@@ -16,14 +16,16 @@ internal enum FindingSeverity
     Failure,
 }
 
-/// <summary>A problem that a rule in this folder has found. Health checks, the page and the dashboard only show it.</summary>
+/// <summary>A problem that a rule or failing work has found. Health checks, the page and the dashboard only show it.</summary>
 /// <param name="Severity">The severity.</param>
 /// <param name="Title">The few words that a row of the dashboard shows.</param>
-/// <param name="Key">The trouble. Of several findings with one key, only the most severe one is shown.</param>
-/// <param name="Text">The description, which has only names and counts.</param>
+/// <param name="Key">
+/// The identifier of the trouble, such as <c>dead-letters:mails</c>. Of several findings with one key, only the most severe one is shown.
+/// </param>
+/// <param name="Text">The library's own words, with names and counts. No program reads them.</param>
 internal sealed record Finding(FindingSeverity Severity, string Title, string Key, string Text)
 {
-    /// <summary>Gets the error that follows the text. It can quote the application's data, so the page hides it from viewers.</summary>
+    /// <summary>Gets the words of the application or of an exception. They can quote data, so the page hides them from viewers.</summary>
     public string? Error { get; init; }
 
     public string? Remedy { get; init; }
@@ -41,7 +43,7 @@ internal sealed record Finding(FindingSeverity Severity, string Title, string Ke
     public bool IsVisibleInRedis { get; init; }
 
     [JsonIgnore]
-    public string Description => Error is null ? Text : $"{Text}: {Error}";
+    public string Description => Error is null ? Text : $"{Text.TrimEnd('.')}: {Error}";
 
     /// <summary>Returns one finding for each key, the most severe ones first. Among equals, the earlier one counts.</summary>
     public static List<Finding> Distinct(IEnumerable<Finding> findings)
@@ -55,6 +57,9 @@ internal sealed record Finding(FindingSeverity Severity, string Title, string Ke
     /// <summary>Returns a number with its noun, such as "1 event" or "1,200 events".</summary>
     public static string Count(long number, string noun)
         => FormattableString.Invariant($"{number:N0} {noun}{(number == 1 ? "" : "s")}");
+
+    /// <summary>Returns the <see cref="Error"/> for an exception. Viewers see its type.</summary>
+    public static string ErrorOf(Exception failure) => $"{failure.GetType().Name}: {failure.Message}";
 
     /// <summary>Returns the whole finding, for a log, a health check or a row.</summary>
     public override string ToString()
