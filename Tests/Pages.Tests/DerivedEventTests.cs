@@ -1,7 +1,6 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Playwright;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;

@@ -20,7 +20,8 @@ internal static class AskCommand
 
     private sealed class Greeter : IHostedService
     {
-        public Task StartAsync(CancellationToken cancellationToken) => Console.Out.WriteLineAsync("The service has started.");
+        public Task StartAsync(CancellationToken cancellationToken)
+            => Console.Out.WriteLineAsync("The service has started.", cancellationToken);
 
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }

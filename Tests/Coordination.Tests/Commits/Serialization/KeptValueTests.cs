@@ -54,9 +54,9 @@ public sealed class KeptValueTests : TestHosts
         await StartAsync();
         var json = Get<DeploymentRoot>().Types.Records.Json;
 
-        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(Ticket))));
-        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(KeyValuePair<string, int>))));
-        Assert.True(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(Cart))));
+        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo<Ticket>()));
+        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo<KeyValuePair<string, int>>()));
+        Assert.True(GetterCheck.IsNeededFor(json.GetTypeInfo<Cart>()));
     }
 
     [Fact]
@@ -113,8 +113,10 @@ public sealed class KeptValueTests : TestHosts
 
     private sealed record Box<T>(T Value);
 
+    [RedisName("ticket")]
     private sealed record TicketAbroad(DateTimeOffset OpenedAt, Dictionary<DateTimeOffset, int> Visits);
 
+    [RedisName("ticket")]
     private sealed record Ticket(DateTime OpenedAt, Dictionary<DateTime, int> Visits, int Priority = 0);
 
     private sealed class Payee(string iban)
@@ -136,6 +138,7 @@ public sealed class KeptValueTests : TestHosts
         public string[] Ibans => [.. _ibans.Select(iban => iban[^4..])];
     }
 
+    [RedisName("cart")]
     private sealed class Cart(IReadOnlyList<string> items, decimal price, string? note)
     {
         private readonly List<string> _items = [.. items ?? []];

@@ -1,7 +1,6 @@
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
 using AspireRedis.Testing;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 // These tests need classes without a name.

@@ -58,7 +58,9 @@ public abstract class UnionStoreCases : TestHosts
 
         Assert.Equal(new Bike(1), await Store.GetAsync<Bike>("a"));
         Assert.Equal(new Truck(2), await Store.GetAsync<Truck>("a"));
+#pragma warning disable AR0001 // The test needs a base class without a name.
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => Store.GetAsync<Vehicle>("a"));
+#pragma warning restore AR0001
         Assert.Contains("add [RedisName(\"vehicle\")] to Vehicle", refusal.Message, StringComparison.Ordinal);
     }
 

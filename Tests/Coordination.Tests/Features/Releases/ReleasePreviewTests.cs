@@ -1,6 +1,5 @@
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Features.Releases;

@@ -316,15 +316,19 @@ public abstract class ReleaseRuleCases : ReleaseHosts
     private static Task UntilTakingsAsync(IHost host, int amount) => Eventually.HoldsAsync(
         async () => Assert.Equal(new Takings(amount), await host.Store().GetAsync<Takings>("all")), $"the takings are {amount}");
 
+    [RedisName("guest")]
     public sealed record Guest(string Name);
 
+    [RedisName("guest")]
     public sealed record DatedGuest(string Name, string Born = "");
 
     [RedisName("signed-up")]
     public sealed record SignedUp(string Id);
 
+    [RedisName("signed-up")]
     public sealed record SignedUpWithBirthday(string Id, DateOnly? Birthday);
 
+    [RedisName("signed-up")]
     public sealed record SignedUpWithDefault(string Id, DateOnly? Birthday = null);
 
     [RedisName("purse")]

@@ -1,7 +1,6 @@
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 

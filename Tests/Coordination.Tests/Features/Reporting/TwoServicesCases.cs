@@ -357,6 +357,7 @@ public abstract class TwoServicesCases : TestHosts
     [RedisName("trip")]
     public sealed record Trip(string City);
 
+    [RedisName("rental-base")]
     public class RentalBase
     {
         public string Status { get; init; } = "";

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Queue;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

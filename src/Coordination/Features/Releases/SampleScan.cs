@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Connection;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>Finds keys of all record types in one scan of each primary. Each call continues that scan only as far as it must.</summary>

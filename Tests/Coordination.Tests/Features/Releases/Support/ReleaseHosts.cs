@@ -7,6 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.Features.Releases.Support;
 
+[RedisName("seat-properties")]
 public class SeatProperties
 {
     public string Holder { get; init; } = "";
