@@ -23,6 +23,7 @@ public enum RedisPersistence
     /// The server hands each write to the kernel before it replies, but does not wait for the disk (<c>appendfsync no</c>). A crash of
     /// Redis loses nothing. About 30 s of acknowledged writes can be lost if all machines lose power, or if a primary is back from a
     /// reboot before its failover. Requires replicas, and Sentinels or a cluster. Regions and Redlock nodes do not support it.
+    /// The services need <c>Redis:Health:RequireAppendOnlyFile</c> set to false.
     /// </summary>
     AofNoFsync,
 }
