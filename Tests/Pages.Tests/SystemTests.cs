@@ -58,9 +58,9 @@ public sealed class SystemTests
             await database.HashSetAsync(Reports, $"{report["Id"]}", $"{at} {report.ToJsonString()}");
         }
 
-        var findings = $"{await host.QueryAsync("overview")}";
+        var findings = await host.ListFindingsAsync();
 
-        Assert.Equal(isFinding, findings.Contains("2 instances of Billing have recently crashed", StringComparison.Ordinal));
+        Assert.Equal(isFinding, findings.Contains("Warning crashes:Billing (2) #"));
     }
 
     [Fact]

@@ -17,7 +17,7 @@ public sealed class AgentHealthTests : OwnRegionsTests
         await UntilAsync(inB, HealthStatus.Degraded, "no primary with a write permit that can be reached");
         Regions.CutWayTo(A, isCut: false);
         Regions.CutFromWitnesses(isCut: true);
-        await UntilAsync(inA, HealthStatus.Degraded, "cannot do its job");
+        await UntilAsync(inA, HealthStatus.Degraded, "Warning agent-failing:");
         Regions.CutFromWitnesses(isCut: false);
 
         await UntilAsync(inA, HealthStatus.Healthy, "is active");
@@ -73,7 +73,7 @@ public sealed class AgentHealthTests : OwnRegionsTests
             async () =>
             {
                 var result = await new RegionAgentHealthCheck(agent, new RegionOptions()).CheckHealthAsync(new());
-                Assert.Contains(text, result.Description, StringComparison.Ordinal);
+                Assert.Contains(text, $"{result.Data.Findings()} {result.Description}", StringComparison.Ordinal);
                 Assert.Equal(status, result.Status);
             },
             $"the agent is {status}", TwoRegions.Bound);

@@ -134,7 +134,7 @@ public abstract class MigrationCases : TestHosts
         var rolledBack = await DeployAsync<Member>();
         await rolledBack.Store().GetAsync<Member>("ann");
 
-        await UntilAsync(rolledBack, MigrationState.Outdated, "does not declare the index email");
+        await UntilAsync(rolledBack, MigrationState.Outdated, ":undeclared-index");
     }
 
     [Fact]
@@ -319,7 +319,7 @@ public abstract class MigrationCases : TestHosts
         await UntilFinishedAsync(current);
 
         var rolledBack = await DeployAsync<Member>(WithEmail);
-        await UntilAsync(rolledBack, MigrationState.Outdated, "has removed the index");
+        await UntilAsync(rolledBack, MigrationState.Outdated, ":removed-index:");
         await rolledBack.Store().MigrateAsync<Member>();
 
         await SetAsync(rolledBack, "cem");
@@ -334,7 +334,7 @@ public abstract class MigrationCases : TestHosts
     {
         await StoreAndStopAsync<Member>(tx => tx.Set("ann", new Member("ann")), record => record.RemoveIndex("address"));
         var sameName = await DeployAsync<Member>(record => record.Index(s_address));
-        await UntilAsync(sameName, MigrationState.Outdated, "give it a new name");
+        await UntilAsync(sameName, MigrationState.Outdated, ":removed-index:address");
         await sameName.StopAsync();
 
         var current = await DeployAsync<Member>(WithEmail);
@@ -354,7 +354,7 @@ public abstract class MigrationCases : TestHosts
         await withdrawn.StopAsync();
         var rolledBack = await DeployAsync<Member>();
         await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(rolledBack, "cem"));
-        await UntilAsync(rolledBack, MigrationState.Outdated, "declares this index, or RemoveIndex(\"email\")");
+        await UntilAsync(rolledBack, MigrationState.Outdated, ":undeclared-index");
         await RepairAsync(rolledBack, "bob", Repair.Delete);
         await rolledBack.StopAsync();
 
@@ -371,7 +371,7 @@ public abstract class MigrationCases : TestHosts
         await SetAsync(old, "ann");
         await StoreAndStopAsync<Contact>(tx => tx.Set("bob", new Contact("bob")), AsContact);
         await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(old, "bob"));
-        await UntilAsync(old, MigrationState.Outdated, "Deploy code with version 2 or higher");
+        await UntilAsync(old, MigrationState.Outdated, ":newer-version (2");
         await old.StopAsync();
 
         var current = await DeployAsync<Member>(record => record

@@ -131,16 +131,22 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     }
 
     /// <summary>Returns the reason why this instance's declaration is outdated; null if it is up to date.</summary>
-    public string? FindOutdatedDeclaration(string service)
+    /// <returns>The identifier of the cause, and its text.</returns>
+    public (string Cause, string Text)? FindOutdatedDeclaration(string service)
     {
         if (type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)
         {
-            return DescribeRemoval(removed);
+            return ($"removed-index:{removed}", DescribeRemoval(removed));
+        }
+
+        if (FindNewerVersion(ChangeStage.Used) is { } newer)
+        {
+            return ("newer-version", newer);
         }
 
         // After a rollback, the service will probably write the type again.
         var isWriter = type.IsWriter || _stages.ContainsKey(TypeChange.WrittenBy(service));
-        return FindNewerVersion(ChangeStage.Used) ?? (isWriter ? FindUndeclaredIndex() : null);
+        return isWriter && FindUndeclaredIndex() is { } undeclared ? ("undeclared-index", undeclared) : null;
     }
 
     private static Dictionary<TypeChange, ChangeStage> Parse(RecordType type, StoredValue stored)

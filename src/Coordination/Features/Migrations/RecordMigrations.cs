@@ -173,9 +173,10 @@ internal sealed class RecordMigrations(
     private async Task<MigrationStatus?> DescribeAsync(RecordType type, CancellationToken cancellationToken)
     {
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
-        if (catalogs.Select(catalog => catalog.FindOutdatedDeclaration(_service)).OfType<string>().FirstOrDefault() is { } problem)
+        var problems = catalogs.Select(catalog => catalog.FindOutdatedDeclaration(_service));
+        if (problems.FirstOrDefault(found => found is not null) is { } problem)
         {
-            return MigrationStatus.Of(type.Name, MigrationState.Outdated, problem);
+            return MigrationStatus.Of(type.Name, MigrationState.Outdated, problem.Text) with { Cause = problem.Cause };
         }
 
         if (catalogs.TrueForAll(catalog => type.Changes.All(catalog.IsAppliedToAllRecords)))
