@@ -248,9 +248,9 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
     public async Task Page_names_the_blocked_record_and_raises_no_alarm_for_an_unused_version()
     {
         await using var page = await PageHost.StartAsync(_servers.ConnectionString);
-        await using var app = await StartAsync(redis => redis.AddHistories().AddFigures(version: 2)
+        await using var app = await StartAsync(redis => AsDesk(redis).AddHistories().AddFigures(version: 2)
             .AddTicketRows(_ => throw new FormatException("a bug")));
-        await using (var old = await StartAsync(redis => redis.AddSources().AddFigures()))
+        await using (var old = await StartAsync(redis => AsDesk(redis).AddSources().AddFigures()))
         {
             await old.Store.Query(HelpDesk.AllFigures).ToPageAsync();
         }
@@ -265,6 +265,9 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
             Assert.Matches("records:[^\"]+:Blocked", $"{state.GetProperty("findings")}");
             Assert.DoesNotContain("team-figures@v1", $"{state.GetProperty("findings")}", StringComparison.Ordinal);
         }, "the page shows the blocked record");
+
+        static RedisCoordinationBuilder AsDesk(RedisCoordinationBuilder redis)
+            => redis.Configure(options => options.ApplicationName = "Desk");
     }
 
     [Fact]
