@@ -125,7 +125,7 @@ public sealed class UnusualFailoverTests
 
         // The Sentinels reconnect, and read the new priority at once.
         await preferred.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "normal");
-        await AssertDegradedAsync(host, $"{preferred.Node.Address} has replica-priority 50");
+        await AssertDegradedAsync(host, "Warning server:priority (50)", $"{preferred.Node.Address}");
         for (var i = 0; i < 5; i++)
         {
             await AssertOneOfTwoAsync(writer);
@@ -154,7 +154,7 @@ public sealed class UnusualFailoverTests
 
         using var host = await StartHostAsync(servers);
 
-        await AssertDegradedAsync(host, "has appendfsync everysec");
+        await AssertDegradedAsync(host, "Warning server:no-fsync", "everysec");
         await AssertDegradedAsync(host, "Warning server:quorum (1 2)");
         await host.StopAsync();
     }

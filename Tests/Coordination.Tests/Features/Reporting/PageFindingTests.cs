@@ -211,7 +211,8 @@ public sealed class PageFindingTests
         => redis.Record<Member>(record => record.StartsWith<Joined>(_ => new Member(IsActive: true)));
 
     private static void AddRows(RedisCoordinationBuilder redis, Func<Joined, MemberRow> project) => AddMembers(redis).Record<MemberRow>(
-        record => record.Projects<Member>(new MemberRow(IsActive: false), member => member.On<Joined>((_, joined) => project(joined.Event))));
+        record => record.Projects<Member>(
+            new MemberRow(IsActive: false), member => member.On<Joined>((_, joined) => project(joined.Event))));
 
     [RedisName("joined")]
     private sealed record Joined(string Password);

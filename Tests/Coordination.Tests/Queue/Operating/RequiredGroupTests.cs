@@ -79,7 +79,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
         await AddOldEntriesAsync(servers);
         await using var nextVersion = await TestHost.StartAsync(
             servers.ConnectionString,
-            redis => redis.ConfigureEvent<Credited>(events => events.RetentionPeriod = TimeSpan.FromHours(1)));
+            redis => AsPublisher(redis).ConfigureEvent<Credited>(events => events.RetentionPeriod = TimeSpan.FromHours(1)));
 
         await Eventually.TrueAsync(async () => await nextVersion.Database.StreamLengthAsync(Key) == 0, "the stream is trimmed");
         Assert.Empty(await nextVersion.Database.StreamGroupInfoAsync(Key));
@@ -190,7 +190,10 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     }
 
     private static void Require(RedisCoordinationBuilder redis)
-        => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
+        => AsPublisher(redis).ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
+
+    private static RedisCoordinationBuilder AsPublisher(RedisCoordinationBuilder redis)
+        => redis.Configure(options => options.ApplicationName = "orders");
 
     /// <summary>Deletes the group after a publisher has stored it in Redis as a required group.</summary>
     private static async Task RequireAndDeleteGroupAsync(OwnServers servers)
