@@ -67,13 +67,16 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
             services.AddSingleton(_ => new RegionMonitor(regions.OptionsFor(regions.RegionOf(deployment), linked: false)));
         }
 
-        services.AddRedisCoordinationCore(configureOptions: options =>
+        var coordination = services.AddRedisCoordinationCore(configureOptions: options =>
         {
             if (source is RedisDeploymentResource { EndpointMap: { } map })
             {
                 EndpointMap.Parse(map).ApplyTo(options);
             }
         });
+
+        // Some commands of the rows commit, which needs a name.
+        coordination.Configure(options => options.ApplicationName = "aspire-dashboard");
         return services.BuildServiceProvider();
     }
 

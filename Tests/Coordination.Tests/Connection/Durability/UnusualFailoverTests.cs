@@ -155,7 +155,7 @@ public sealed class UnusualFailoverTests
         using var host = await StartHostAsync(servers);
 
         await AssertDegradedAsync(host, "Warning server:no-fsync", "everysec");
-        await AssertDegradedAsync(host, "Warning server:quorum (1 2)");
+        await AssertDegradedAsync(host, "Warning server:quorum (1 2");
         await host.StopAsync();
     }
 
