@@ -207,7 +207,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Deleted_history_counts_if_its_writer_has_the_permissions_of_version_0_2()
+    public async Task Deletion_of_a_history_changes_nothing_if_its_writer_may_not_rename()
     {
         var rules = new RedisAccessRules("front").Histories("ticket").Publishes("events:ticket-opened", "events:time-logged");
         var writerUser = await _servers.Redis.AddUserAsync(rules, word => word.Replace("+rename", "+type", StringComparison.Ordinal));
@@ -218,19 +218,18 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         await reader.Get<IConsumerGroups>().PauseAsync("ticket:changes", "team-figures@v1");
         await writer.Store.OpenAsync(1);
 
-        await writer.Store.TransactAsync(async tx =>
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => writer.Store.TransactAsync(async tx =>
         {
             await tx.AppendAsync<Ticket>("t0", new TimeLogged("t0", "billing", 5));
             tx.Delete<Ticket>("t0");
-        });
-        await writer.Store.AppendAsync("t0", new TicketOpened("t0", "billing"));
-        await reader.Store.CatchUpAsync<Ticket>("t0");
+        }));
 
-        Assert.Equal(new TeamFigures(Opened: 2, Minutes: 15), await reader.Store.GetAsync<TeamFigures>("billing"));
-        await _servers.Redis.ExpireDeletedHistoriesAsync();
+        Assert.Contains("may not run RENAME", refusal.Message, StringComparison.Ordinal);
+        await reader.Store.CatchUpAsync<Ticket>("t0");
+        Assert.NotNull(await writer.Store.GetAsync<Ticket>("t0"));
+        Assert.Equal(new TeamFigures(Opened: 1, Minutes: 10), await reader.Store.GetAsync<TeamFigures>("billing"));
         var history = Assert.Single((object?[])(await _servers.Server.ExecuteAsync(default, "KEYS", "ticket:history:*"))!);
         Assert.Equal(-1L, await _servers.Server.ExecuteAsync(default, "TTL", $"{history}"));
-        Assert.Equal(1L, await _servers.Server.ExecuteAsync(default, "HLEN", $"{history}"));
     }
 
     [Fact]

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Describes a history that stays after its record was deleted, so that shared rows can still count its events.</summary>
 /// <remarks>
 /// The deletion stores this in a field of the history, and moves the history to a key with a random name. At its own key, it would
-/// pass its events and its expiry on to the next history of the id. All keys match the Redis permissions of version 0.2.
+/// pass its events and its expiry on to the next history of the id.
 /// </remarks>
 /// <param name="Id">The id of the record.</param>
 /// <param name="Length">The number of events.</param>

@@ -20,8 +20,8 @@ internal abstract record Change(string Key)
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
     public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
 
-    /// <summary>Gives a hash a new key and a time to live. Its fields are the numbers from 0 to <paramref name="LastField"/>.</summary>
-    public sealed record Move(string Key, string Target, long LastField, TimeSpan TimeToLive) : Change(Key);
+    /// <summary>Gives a hash a new key and a time to live.</summary>
+    public sealed record Move(string Key, string Target, TimeSpan TimeToLive) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay)

@@ -158,7 +158,7 @@ internal sealed class CommitCall
                 Add("XADD", append.Key, ["*", .. append.Fields]);
                 break;
             case Change.Move move:
-                AddTo(Changes, new CommitOperation("move", [move.Key, move.Target], [move.LastField]));
+                AddTo(Changes, new CommitOperation("RENAME", [move.Key, move.Target], []));
                 Add("PEXPIRE", move.Target, ToMilliseconds(move.TimeToLive));
                 break;
             case Change.Schedule timer:

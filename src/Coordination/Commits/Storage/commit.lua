@@ -119,20 +119,6 @@ local function plan_due_time(key, timer, time, is_delay, stream)
   return command
 end
 
--- Gives a hash a new key. The rules of version 0.2 do not allow RENAME, so such a user copies the fields from 0 to last.
-local function plan_move(key, target, last)
-  if may_run('RENAME', key, target) then return { 'RENAME', key, target } end
-  require_allowed({ 'HGET', key, '0' })
-  require_allowed({ 'HSET', target, '0', '' })
-  local function copy()
-    for field = 0, tonumber(last) do
-      local value = redis.call('HGET', key, field)
-      if value then redis.call('HSET', target, field, value) end
-    end
-  end
-  return { 'DEL', key, before = copy }
-end
-
 -- Returns the command for a change.
 local function plan_change(change)
   local name = change[1]
@@ -140,7 +126,7 @@ local function plan_change(change)
   if #change > MAX_ARGUMENTS then error({ err = 'ERR an event has too many fields' }) end
   local key = KEYS[change[2]]
   if name == 'due' then return plan_due_time(key, unpack(change, 3)) end
-  if name == 'move' then return plan_move(key, KEYS[change[3]], change[4]) end
+  if name == 'RENAME' then return { name, key, KEYS[change[3]] } end
   if name == 'timer' then return { 'HSET', key, change[3], cmsgpack.pack({ unpack(change, 4) }) } end
   if name == 'XADD' then wake_ups.entries[key] = true end
   change[2] = key
@@ -162,7 +148,6 @@ local function commit(encoded)
   end
 
   for _, command in ipairs(commands) do
-    if command.before then command.before() end
     redis.call(unpack(command))
     versions[command[2]] = command[1] == 'SET' and version_of(command[3]) or nil
   end

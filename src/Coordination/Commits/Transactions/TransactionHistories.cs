@@ -101,7 +101,7 @@ internal sealed class TransactionHistories(Transaction tx)
         WriteForProjections(latestKey, Encoding.UTF8.GetBytes(name), DeletedHistory.RetentionPeriod);
 
         var target = DeletedHistory.KeyOf(write.Type, deletion, name);
-        tx.Add(new Change.Move(key, target, history.Length, DeletedHistory.RetentionPeriod) { ReportsDeletion = true });
+        tx.Add(new Change.Move(key, target, DeletedHistory.RetentionPeriod) { ReportsDeletion = true });
         return name;
     }
 
