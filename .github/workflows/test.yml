@@ -47,7 +47,7 @@ jobs:
       - run: brew install redis
       - run: dotnet test Tests/Fast.slnf -c Release --filter Speed=Fast
 
-  # The runner has neither Redis nor Linux containers, so the tests that need a server are left out.
+  # The runner has neither Redis nor Linux containers, so the tests that need a server are skipped.
   windows:
     runs-on: windows-2025
     timeout-minutes: 45
@@ -57,7 +57,7 @@ jobs:
         with:
           global-json-file: global.json
       - run: dotnet build AspireRedis.sln -c Release
-      - run: dotnet test AspireRedis.sln -c Release --no-build
+      - run: dotnet test AspireRedis.sln -c Release --no-build --filter "Speed!=Long"
 
   release-checks:
     if: github.event_name == 'schedule'

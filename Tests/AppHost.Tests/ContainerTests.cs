@@ -145,7 +145,7 @@ public sealed class ContainerTests
         var host = new StartedAppHost("container");
         try
         {
-            await host.InitializeAsync();
+            await host.StartAsync();
             await host.PutAsync("container-chair", 1000);
             var placed = new List<string> { await host.PlaceAsync("88", "container-chair") };
             var primary = Property(await host.ShownAsync("redis", s => Property(s, "redis.primary") is string name

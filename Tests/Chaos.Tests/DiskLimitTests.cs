@@ -11,7 +11,7 @@ public sealed class DiskLimitTests : IAsyncLifetime
     private readonly TemporaryDirectory _directory = new();
     private LocalRedis _redis = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         DiskLimit.PrepareForChildren();
         // With "appendfsync always", the server would exit when its disk is full.
@@ -51,7 +51,7 @@ public sealed class DiskLimitTests : IAsyncLifetime
             && await database.StringGetAsync("after") == "full", "the server has stored both values");
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _redis.DisposeAsync();
         _directory.Dispose();

@@ -4,7 +4,6 @@ using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests;
 

@@ -16,7 +16,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
     private ServiceProcess _one = null!;
     private ServiceProcess _two = null!;
 
-    public Task InitializeAsync()
+    public ValueTask InitializeAsync()
     {
         Requires.Linux();
         _server = new TcpListener(IPAddress.Parse(SimulatedNetwork.Actual), _port);
@@ -29,7 +29,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
         _two = ServiceProcess.Start("bash", ["-c", script, "bash", "two"]);
         _network.Add("one", () => _one.ProcessId);
         _network.Add("two", () => _two.ProcessId);
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Fact]
@@ -73,7 +73,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
         => Assert.Contains("nobody", Assert.Throws<ArgumentException>(() => _network.Cut(["nobody"], ["server"])).Message,
         StringComparison.Ordinal);
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _one.DisposeAsync();
         await _two.DisposeAsync();

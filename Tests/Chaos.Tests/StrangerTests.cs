@@ -4,7 +4,6 @@ using System.Text;
 using AspireRedis.Chaos.Soak;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests;
 

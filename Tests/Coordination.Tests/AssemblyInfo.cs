@@ -1,2 +1,2 @@
 // Tests spend most of their time waiting for servers, so more tests run in parallel than there are processors.
-[assembly: CollectionBehavior(MaxParallelThreads = 4)]
+[assembly: Xunit.v3.Parallelization(MaxThreads = 4)]

@@ -17,7 +17,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
     private Task _afterRefund = Task.CompletedTask;
     private App _app = null!;
 
-    [DatabaseFact]
+    [Fact]
     public async Task Abandoned_handler_cannot_commit_after_its_refund_and_a_later_event()
     {
         var commit = Task.CompletedTask;
@@ -35,7 +35,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
         }
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Handler_that_hangs_after_its_commit_leaves_no_dead_letter()
     {
         _handleFirst = async (context, ledger, token) =>
@@ -50,7 +50,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
         Assert.Empty(await DeadLetterReasonsAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Give_up_handler_that_hangs_after_its_commit_does_not_count_as_failed()
     {
         _handleFirst = (_, _, _) => throw new PermanentFailureException("declined");
@@ -62,7 +62,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
         Assert.Equal(["declined"], await DeadLetterReasonsAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Silent_database_does_not_use_up_the_attempts_of_the_give_up_handler()
     {
         _handleFirst = (_, _, _) =>
@@ -77,7 +77,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
         Assert.Equal([Refund, 2], await _app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Cancellation_callback_that_throws_does_not_crash_the_instance()
     {
         _handleFirst = (_, _, token) =>

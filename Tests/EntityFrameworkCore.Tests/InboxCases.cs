@@ -8,7 +8,7 @@ namespace AspireRedis.EntityFrameworkCore.Tests;
 /// <summary>Tests the inbox with the in-memory Redis. A link names the report about another inbox that led to the test.</summary>
 public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
 {
-    [DatabaseFact]
+    [Fact]
     public async Task Duplicate_changes_nothing_and_publishes_nothing()
     {
         List<bool> results = [];
@@ -32,7 +32,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Single(app.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Plain_SQL_in_the_transaction_takes_effect_once_despite_a_retry_and_a_duplicate()
     {
         var writes = 0;
@@ -62,7 +62,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([10], await app.ReadAsync(ledger => ledger.Counters.Select(counter => counter.Value)));
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Duplicate_that_fails_on_the_data_of_the_first_copy_is_acknowledged()
     {
         var app = await StartAsync(new App
@@ -86,7 +86,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/MassTransit/MassTransit/issues/1089
-    [DatabaseFact]
+    [Fact]
     public async Task Failed_attempt_leaves_no_row_and_no_event()
     {
         var app = await StartAsync(new App
@@ -108,7 +108,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/MassTransit/MassTransit/issues/4474
-    [DatabaseFact]
+    [Fact]
     public async Task Retry_of_the_execution_strategy_starts_without_tracked_entities()
     {
         var runs = 0;
@@ -133,7 +133,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([new Said("1")], app.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Commit_whose_reply_is_lost_returns_true()
     {
         List<bool> results = [];
@@ -150,7 +150,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_is_not_retried_if_its_handler_throws_after_the_commit()
     {
         var calls = 0;
@@ -170,7 +170,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(1, calls);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Group_that_is_restarted_handles_its_events_again()
     {
         var app = await StartAsync(new App { Handle = App.NoteAsync });
@@ -182,7 +182,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1, 1], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Each_group_has_its_own_marks()
     {
         var app = await StartAsync(new App
@@ -196,7 +196,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1, 1], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Give_up_handler_commits_once_and_leaves_the_event_unhandled()
     {
         var calls = 0;
@@ -217,7 +217,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([-1, 1], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Give_up_handler_is_skipped_for_an_event_that_has_committed()
     {
         var calls = 0;
@@ -237,7 +237,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/JasperFx/wolverine/issues/1876
-    [DatabaseFact]
+    [Fact]
     public async Task Marks_are_removed_after_the_retention_period()
     {
         var app = await StartAsync(new App { Handle = App.NoteAsync });
@@ -258,11 +258,11 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             "only the younger mark remains");
     }
 
-    [DatabaseFact]
+    [Fact]
     public Task Event_outside_the_final_commit_is_rejected() => AssertRejectedAsync(
         "isRepeatable", (_, ledger) => Task.Run(() => ledger.Publish(new Said("twice"))));
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_outside_the_final_commit_is_accepted_if_it_is_repeatable()
     {
         var app = await StartAsync(new App
@@ -279,14 +279,14 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Single(app.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public Task Entity_that_is_tracked_before_the_commit_is_rejected() => AssertRejectedAsync("tracks a Note", (context, ledger) =>
     {
         ledger.Add(new Note());
         return context.CommitAsync(ledger, () => Task.CompletedTask);
     });
 
-    [DatabaseFact]
+    [Fact]
     public async Task Query_without_tracking_is_allowed_before_the_commit()
     {
         var app = await StartAsync(new App
@@ -304,18 +304,18 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([5], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public Task Open_transaction_is_rejected() => AssertRejectedAsync("already open", async (context, ledger) =>
     {
         await using var transaction = await ledger.Database.BeginTransactionAsync();
         await context.CommitAsync(ledger, () => App.AddNoteAsync(ledger, 1));
     });
 
-    [DatabaseFact]
+    [Fact]
     public Task Function_that_ends_its_transaction_is_rejected() => AssertRejectedAsync(
         "must not commit or roll back", (context, ledger) => context.CommitAsync(ledger, () => ledger.Database.RollbackTransactionAsync()));
 
-    [DatabaseFact]
+    [Fact]
     public Task Unit_of_work_that_replaces_the_transaction_is_told_to_join_it() => AssertRejectedAsync<TransactionLostException>(
         "must join the current transaction",
         (context, ledger) => context.CommitAsync(ledger, async () =>
@@ -327,7 +327,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             await own.GetDbTransaction().CommitAsync();
         }));
 
-    [DatabaseFact]
+    [Fact]
     public Task Function_that_commits_by_itself_changes_nothing() => AssertRejectedAsync(
         "must not commit or roll back",
         (context, ledger) => context.CommitAsync(ledger, async () =>
@@ -337,19 +337,19 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             await ledger.Database.CommitTransactionAsync();
         }));
 
-    [DatabaseFact]
+    [Fact]
     public Task Second_final_commit_in_Redis_is_rejected() => AssertRejectedAsync("only one final commit", async (context, ledger) =>
     {
         await context.CommitAsync(ledger, () => Task.CompletedTask);
         await context.CommitAsync(tx => tx.Publish(new Said("second")));
     });
 
-    [DatabaseFact]
+    [Fact]
     public async Task Failed_commit_fails_the_delivery_even_if_the_handler_catches_it()
     {
         var app = await StartAsync(new App
         {
-            Handle = (message, context, ledger) => Record.ExceptionAsync(() => App.NoteAsync(message, context, ledger)),
+            Handle = (message, context, ledger) => Record.ExceptionAsync(() => App.NoteAsync(message, context, ledger)).AsTask(),
         });
         app.Faults.FailNextCommit();
 
@@ -360,7 +360,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Repeated_delivery_changes_nothing_in_SQL_after_a_commit_in_Redis()
     {
         var runs = 0;
@@ -380,7 +380,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Empty(app.Redis.DeadLetters());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Database_error_counts_as_a_failed_delivery_only_if_the_inbox_can_be_read()
     {
         List<long> counts = [];

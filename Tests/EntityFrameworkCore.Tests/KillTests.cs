@@ -1,5 +1,4 @@
 using AspireRedis.Hosting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
@@ -63,7 +62,7 @@ public sealed class KillTests(ITestOutputHelper output)
             }
         }
 
-        ServiceProcess StartWorker() => ServiceProcess.StartDotNet(typeof(Worker).Assembly.Location, settings);
+        ServiceProcess StartWorker() => Worker.Start(settings);
     }
 
     private static async Task CreateTablesAsync(DbContextOptions<Ledger> options)

@@ -7,13 +7,13 @@ public sealed class LostConnectionTests(PostgresFixture postgres) : SqlTestBase(
 {
     private int _savepointEnds;
 
-    [DatabaseFact]
+    [Fact]
     public Task Inbox_row_is_not_saved_without_the_changes_of_a_lost_transaction() => AssertSavedOnceAsync([1]);
 
-    [DatabaseFact]
+    [Fact]
     public Task Function_writes_nothing_more_after_its_transaction_is_lost() => AssertSavedOnceAsync([1, 2]);
 
-    [DatabaseFact]
+    [Fact]
     public Task Event_is_not_published_without_the_data_of_a_lost_transaction() => AssertNothingIsSavedAsync(async ledger =>
     {
         await App.AddNoteAsync(ledger, 1);
@@ -21,7 +21,7 @@ public sealed class LostConnectionTests(PostgresFixture postgres) : SqlTestBase(
         ledger.Publish(new Numbered("a", await ledger.Notes.CountAsync()));
     });
 
-    [DatabaseFact]
+    [Fact]
     public Task Data_is_not_saved_without_the_event_of_a_lost_transaction() => AssertNothingIsSavedAsync(async ledger =>
     {
         ledger.Publish(new Numbered("a", 1));
@@ -29,7 +29,7 @@ public sealed class LostConnectionTests(PostgresFixture postgres) : SqlTestBase(
         await App.AddNoteAsync(ledger, await ledger.Notes.CountAsync());
     });
 
-    [DatabaseFact]
+    [Fact]
     public Task Conflict_that_the_application_handles_does_not_hide_a_lost_transaction() => AssertNothingIsSavedAsync(async ledger =>
     {
         try

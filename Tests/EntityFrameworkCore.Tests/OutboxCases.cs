@@ -11,7 +11,7 @@ namespace AspireRedis.EntityFrameworkCore.Tests;
 public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
 {
     // https://github.com/dotnetcore/CAP/issues/118
-    [DatabaseFact]
+    [Fact]
     public async Task Event_is_published_only_after_its_commit()
     {
         var app = await StartAsync();
@@ -28,7 +28,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Saga_is_started_signalled_and_cancelled_through_the_outbox()
     {
         var app = await StartAsync(new App
@@ -52,7 +52,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/dotnetcore/CAP/issues/1378
-    [DatabaseFact]
+    [Fact]
     public async Task Event_of_a_rolled_back_transaction_is_not_published()
     {
         var app = await StartAsync();
@@ -71,7 +71,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([2], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Rollback_to_a_savepoint_drops_only_the_later_events()
     {
         var app = await StartAsync();
@@ -92,7 +92,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/MassTransit/MassTransit/issues/3512 and https://github.com/dotnetcore/CAP/issues/171
-    [DatabaseFact]
+    [Fact]
     public async Task Events_of_one_save_are_published_once_and_in_order()
     {
         var app = await StartAsync();
@@ -105,7 +105,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/MassTransit/MassTransit/issues/3667
-    [DatabaseFact]
+    [Fact]
     public async Task Long_lived_context_wakes_the_relay_after_each_save()
     {
         var app = await StartAsync();
@@ -121,7 +121,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Empty(ledger.ChangeTracker.Entries());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Commit_wakes_the_relay_of_another_instance()
     {
         var relay = await StartAsync();
@@ -133,7 +133,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], relay.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Relay_polls_for_a_commit_that_it_cannot_see()
     {
         var app = await StartAsync();
@@ -154,7 +154,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
             "the relay polls");
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Pooled_context_forgets_the_events_that_it_has_not_saved()
     {
         var app = await StartAsync();
@@ -171,7 +171,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/dotnetcore/CAP/issues/614
-    [DatabaseFact]
+    [Fact]
     public async Task Failed_save_publishes_nothing_and_its_repetition_everything()
     {
         var app = await StartAsync();
@@ -192,7 +192,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1, 2], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Publishing_again_after_a_failed_save_needs_a_cleared_tracker()
     {
         var app = await StartAsync();
@@ -211,7 +211,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_takes_effect_once_if_a_save_is_retried_after_a_lost_reply()
     {
         var app = await StartAsync(new App { Retries = true });
@@ -227,7 +227,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/JasperFx/wolverine/issues/3121
-    [DatabaseFact]
+    [Fact]
     public async Task Timers_are_scheduled_replaced_and_cancelled_by_a_plain_save()
     {
         var app = await StartAsync(new App { Handle = App.NoteAsync });
@@ -251,7 +251,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     // https://github.com/MassTransit/MassTransit/pull/6216
-    [DatabaseFact]
+    [Fact]
     public async Task Row_that_cannot_be_published_is_reported_and_blocks_only_its_key()
     {
         var app = await StartAsync();
@@ -273,7 +273,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(HealthStatus.Healthy, (await app.HealthAsync()).Status);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Metrics_report_the_lag_and_the_failed_rows()
     {
         var app = await StartAsync();
@@ -300,7 +300,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
             "both gauges have a value");
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_keeps_its_content_id_headers_and_time()
     {
         List<EventContext> contexts = [];
@@ -322,7 +322,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(app.Redis.Clock.GetUtcNow(), received.OccurredAt);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_carries_the_trace_of_its_writer()
     {
         var app = await StartAsync();
@@ -335,7 +335,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Contains(request.TraceId.ToString(), ledger.UnsavedRow.Content, StringComparison.Ordinal);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Relay_of_an_older_version_publishes_a_type_that_it_does_not_know()
     {
         var older = await StartAsync();
@@ -352,7 +352,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([new("directly"), new("relayed")], older.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Application_interceptor_can_publish_during_a_save()
     {
         var app = await StartAsync(new App
@@ -366,7 +366,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([7], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Save_without_a_transaction_is_rejected()
     {
         var app = await StartAsync();
@@ -387,7 +387,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Single(app.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Unsaved_event_of_a_rolled_back_transaction_is_rejected()
     {
         var app = await StartAsync();
@@ -407,7 +407,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([3], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Unsaved_event_is_rejected_after_a_rollback_to_a_savepoint()
     {
         var app = await StartAsync();
@@ -428,7 +428,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([3], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Publishing_again_after_a_cancelled_save_is_rejected()
     {
         var app = await StartAsync();
@@ -440,7 +440,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 1)));
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Application_interceptor_can_publish_while_a_handler_commits()
     {
         var app = await StartAsync(new App
@@ -456,7 +456,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1, 7], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Event_that_an_interceptor_adds_after_a_save_is_kept_for_the_next_save()
     {
         var app = await StartAsync(new App
@@ -476,7 +476,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1, 2], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Commit_is_rejected_until_its_events_are_saved()
     {
         var app = await StartAsync();
@@ -492,7 +492,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Outboxes_in_one_table_relay_only_their_own_rows()
     {
         var first = await StartAsync();
@@ -513,7 +513,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([2], second.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Retried_function_with_a_fixed_event_id_takes_effect_once()
     {
         var app = await StartAsync(new App { Retries = true });

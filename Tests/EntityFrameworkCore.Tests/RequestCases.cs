@@ -9,9 +9,9 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
 {
     private readonly List<SalesService> _services = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var service in _services)
         {
@@ -21,7 +21,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         database.Dispose();
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Repetition_gets_the_committed_response_after_Redis_has_lost_the_key()
     {
         var first = await StartAsync();
@@ -40,7 +40,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         Assert.Equal(new Reply(201, SalesService.BodyOf((await first.SalesAsync())[1])), ofOtherCaller);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Failed_commit_leaves_nothing_and_a_lost_reply_repeats_nothing()
     {
         var service = await StartAsync(new SalesService { ConfigureKey = key => key.IsOptional = true });
@@ -66,7 +66,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         }
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Response_has_generated_values_and_outlives_a_later_exception()
     {
         var service = await StartAsync();
@@ -81,7 +81,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         Assert.Equal(new Reply(200, SalesService.BodyOf(Assert.Single(await service.SalesAsync()))), reply);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Refusal_of_a_duplicate_keeps_the_running_original_from_committing()
     {
         var original = await StartAsync();
@@ -109,7 +109,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         Assert.Equal("table", Assert.Single(await original.SalesAsync()).Key);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Duplicate_that_would_refuse_or_commit_gets_the_response_of_the_original()
     {
         var original = await StartAsync();
@@ -132,7 +132,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         Assert.Equal(2, (await original.SalesAsync()).Count);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Key_lasts_for_its_own_retention_period_and_is_then_deleted()
     {
         var service = await StartAsync(new SalesService { ConfigureKey = key => key.RetentionPeriod = TimeSpan.FromDays(30) });
@@ -153,7 +153,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         await UntilRowsRemainAsync(service, 1);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Cleanup_for_the_results_of_steps_also_deletes_old_requests()
     {
         var service = await StartAsync();
@@ -169,7 +169,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         await UntilRowsRemainAsync(later, 0);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Save_outside_the_final_commit_is_refused_unless_it_is_repeatable()
     {
         var service = await StartAsync();
@@ -216,7 +216,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         }
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Without_the_database_a_commit_in_Redis_works_but_a_refusal_is_not_sent()
     {
         var service = await StartAsync();

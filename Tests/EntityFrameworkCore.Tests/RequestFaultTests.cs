@@ -18,7 +18,7 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
     {
         await using var servers = await OwnServers.StartAsync();
         await using var survivor = await StartAsync(servers);
-        await using var killed = ServiceProcess.StartDotNet(typeof(Worker).Assembly.Location, new Dictionary<string, string?>
+        await using var killed = Worker.Start(new Dictionary<string, string?>
         {
             ["ConnectionStrings__redis"] = servers.ConnectionString,
             ["ConnectionStrings__sales"] = _database,

@@ -12,7 +12,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
     private readonly Script _script = new();
     private App _app = null!;
 
-    [DatabaseFact]
+    [Fact]
     public async Task Step_and_its_undo_commit_once_although_each_write_to_Redis_fails()
     {
         await BeginAsync(isEachWriteFailing: true);
@@ -23,7 +23,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([new Said("booked")], _app.Redis.Published<Said>());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Step_that_throws_after_its_commit_continues_with_the_committed_result()
     {
         _script.AfterCommit = _ => throw new IOException();
@@ -34,7 +34,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(1, _script.Calls);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Last_attempt_that_times_out_after_its_commit_has_succeeded()
     {
         _script.AfterCommit = _ => Task.Delay(TimeSpan.FromHours(1), _app.Redis.Clock, _script.Token);
@@ -46,7 +46,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], await _app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Result_stays_in_the_inbox_until_a_cancellation_has_stored_it()
     {
         _script.AfterCommit = CallOnCommit;
@@ -62,7 +62,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         await Eventually.TrueAsync(async () => await _app.ReadAsync(ledger => ledger.Inbox) is [], "the inbox is empty");
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Retry_reads_the_inbox_instead_of_running_the_step()
     {
         _script.AfterCommit = CallOnCommit;
@@ -75,7 +75,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(1, _script.Calls);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Step_that_is_given_up_gets_a_row_without_a_result()
     {
         _script.BeforeCommit = _ => throw new PermanentFailureException("Sold out.");
@@ -88,7 +88,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Empty(await _app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Programming_errors_are_refused_before_the_commit()
     {
         _script.BeforeCommit = CallOnCommit;
@@ -104,7 +104,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Empty(await _app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Job_commits_once_for_each_occurrence()
     {
         _app = await StartAsync(new App { Configure = redis => redis.AddRecurringJob<NoteJob>("notes", "0 * * * *") });
@@ -117,7 +117,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal(2, (await _app.NotesAsync()).Count);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Idle_outbox_logs_nothing_at_level_Information_but_the_application_does()
     {
         _app = await StartAsync();

@@ -26,7 +26,7 @@ public sealed class StepKillTests(PostgresFixture postgres, RedisFixture redis)
         Assert.Equal(SagaStatus.Completed, end.Status);
         Assert.Equal($"{(await ledger.Notes.SingleAsync()).Number}", end.State.Text);
 
-        ServiceProcess StartWorker() => ServiceProcess.StartDotNet(typeof(Worker).Assembly.Location, new Dictionary<string, string?>
+        ServiceProcess StartWorker() => Worker.Start(new Dictionary<string, string?>
         {
             ["ConnectionStrings__redis"] = redis.ConnectionString,
             ["ConnectionStrings__ledger"] = connection,

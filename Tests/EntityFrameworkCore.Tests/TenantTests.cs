@@ -59,7 +59,7 @@ public sealed class TenantTests(PostgresFixture postgres, RedisFixture redis)
 
         await AssertAllRowsAsync();
 
-        ServiceProcess Start() => ServiceProcess.StartDotNet(typeof(Worker).Assembly.Location, new Dictionary<string, string?>
+        ServiceProcess Start() => Worker.Start(new Dictionary<string, string?>
         {
             ["ConnectionStrings__redis"] = redis.ConnectionString,
             ["ConnectionStrings__tenants"] = _connection,

@@ -5,7 +5,7 @@ namespace AspireRedis.EntityFrameworkCore.Tests;
 /// <summary>Tests that an unsaved event causes an exception or a warning, also if contexts share a transaction.</summary>
 public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(database)
 {
-    [DatabaseFact]
+    [Fact]
     public async Task Events_of_a_failed_save_are_discarded_without_a_warning()
     {
         var app = await StartAsync();
@@ -20,7 +20,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Empty(app.Problems);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Disposing_a_context_logs_its_unsaved_events_with_and_without_a_pool()
     {
         var app = await StartAsync();
@@ -38,7 +38,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.All(app.Problems, warning => Assert.Matches("Ledger .* 1 unsaved .* events:said", warning));
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Clearing_a_context_logs_its_unsaved_events()
     {
         var app = await StartAsync();
@@ -53,7 +53,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Contains("events:said", Assert.Single(app.Problems), StringComparison.Ordinal);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Retry_that_keeps_its_changes_publishes_once_and_logs_nothing()
     {
         var app = await StartAsync(new App { Retries = true });
@@ -71,7 +71,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Empty(app.Problems);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Other_context_cannot_commit_until_the_events_are_saved()
     {
         var app = await StartAsync();
@@ -93,7 +93,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Empty(app.Problems);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Context_that_is_disposed_with_an_event_blocks_only_its_transaction()
     {
         var app = await StartAsync();
@@ -118,7 +118,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Equal([2], await app.NotesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Unsaved_event_is_rejected_after_another_context_returns_to_a_savepoint()
     {
         var app = await StartAsync();
@@ -134,7 +134,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         await Assert.ThrowsAsync<DbUpdateException>(() => ledger.SaveChangesAsync());
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Second_context_can_publish_in_a_final_commit_but_cannot_commit_it()
     {
         App app = null!;
@@ -157,7 +157,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Single(await app.ReadAsync(ledger => ledger.Inbox));
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Save_that_fails_without_a_savepoint_blocks_only_its_transaction()
     {
         var app = await StartAsync();
@@ -182,7 +182,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Equal([3], app.Numbers);
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Publishing_again_is_rejected_if_the_first_event_preceded_a_rolled_back_transaction()
     {
         var app = await StartAsync();
@@ -195,7 +195,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 1)));
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Unsaved_event_of_a_shared_transaction_is_rejected_in_the_next_one()
     {
         var app = await StartAsync();
@@ -218,7 +218,7 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         });
     }
 
-    [DatabaseFact]
+    [Fact]
     public async Task Failed_save_of_another_context_does_not_reject_an_unsaved_event()
     {
         var app = await StartAsync();

@@ -1,4 +1,2 @@
-using Xunit;
-
 // ShortRunTests needs an entire CPU core, so no other tests may run at the same time.
-[assembly: CollectionBehavior(DisableTestParallelization = true)]
+[assembly: Xunit.v3.Parallelization(Mode = Xunit.Sdk.ParallelMode.None)]

@@ -1,15 +1,18 @@
 using System.Globalization;
 using AspireRedis.Fuzzing.Running;
 using SharpFuzz;
+using Xunit.Runner.InProc.SystemConsole;
 
 namespace AspireRedis.Fuzzing;
 
 /// <summary>
-/// The program behind <c>eng/fuzz</c>. It also starts itself as a child process with the command <see cref="Under"/> or
-/// <see cref="Replay"/>.
+/// Runs the tests, or the program behind <c>eng/fuzz</c> if the first argument is <see cref="Fuzz"/>. That program also starts itself as
+/// a child process with the command <see cref="Under"/> or <see cref="Replay"/>.
 /// </summary>
 internal static class Program
 {
+    public const string Fuzz = "fuzz";
+
     /// <summary><c>under-afl TARGET</c>: parses the inputs that afl-fuzz sends.</summary>
     public const string Under = "under-afl";
 
@@ -28,7 +31,10 @@ internal static class Program
         Exit codes: 0 no fault was found, 1 a fault was found, 2 invalid arguments.
         """;
 
-    private static async Task<int> Main(string[] arguments)
+    private static Task<int> Main(string[] arguments)
+        => arguments is [Fuzz, .. var rest] ? FuzzAsync(rest) : ConsoleRunner.Run(arguments);
+
+    private static async Task<int> FuzzAsync(string[] arguments)
     {
         switch (arguments)
         {

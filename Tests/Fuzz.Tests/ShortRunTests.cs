@@ -1,8 +1,6 @@
 using System.Globalization;
 using AspireRedis.Fuzzing.Running;
 using AspireRedis.Harness;
-using Xunit;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Fuzzing;
 

@@ -1,12 +1,11 @@
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
-using Xunit;
 
 namespace AspireRedis.Harness;
 
 /// <summary>A Redis Cluster with three primaries, each with one replica.</summary>
-public class ClusterFixture : IRedisFixture, IAsyncLifetime
+public class ClusterFixture : ServerFixture, IRedisFixture
 {
     private LocalCluster? _cluster;
 
@@ -26,9 +25,9 @@ public class ClusterFixture : IRedisFixture, IAsyncLifetime
             .Select(node => Cluster[node])];
     }
 
-    public async Task InitializeAsync() => _cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(Options));
+    public override async Task StartAsync() => _cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(Options));
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (_cluster is not null)
         {

@@ -1,12 +1,11 @@
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
-using Xunit;
 
 namespace AspireRedis.Harness;
 
 /// <summary>Redis servers shared by all tests of one class. Each test class gets its own servers.</summary>
-public abstract class LocalRedisFixture(RedisTopologyOptions options) : IRedisFixture, IAsyncLifetime
+public abstract class LocalRedisFixture(RedisTopologyOptions options) : ServerFixture, IRedisFixture
 {
     private LocalRedis? _redis;
 
@@ -20,9 +19,9 @@ public abstract class LocalRedisFixture(RedisTopologyOptions options) : IRedisFi
         return [.. Redis.Topology.Servers.Where(node => node != primary).Select(node => Redis[node])];
     }
 
-    public async Task InitializeAsync() => _redis = await LocalRedis.StartAsync(RedisTopology.Create(options));
+    public override async Task StartAsync() => _redis = await LocalRedis.StartAsync(RedisTopology.Create(options));
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (_redis is not null)
         {

@@ -10,7 +10,7 @@ public sealed class PostgresFixture : IAsyncLifetime
 
     public string ConnectionString => _server.ConnectionString;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         // xUnit creates a fixture even if it skips all of its tests.
         if (Programs.ReasonToSkip(RequiredProgram.PostgreSql) is null)
@@ -29,5 +29,5 @@ public sealed class PostgresFixture : IAsyncLifetime
         return await command.ExecuteScalarAsync();
     }
 
-    public async Task DisposeAsync() => await _server.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _server.DisposeAsync();
 }

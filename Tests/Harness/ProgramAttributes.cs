@@ -1,21 +1,32 @@
+using System.Runtime.CompilerServices;
 using Xunit;
 
 namespace AspireRedis.Harness;
 
 /// <summary>Marks a test that needs a program. Without the program, the test is skipped, except in <c>.ci/run</c>.</summary>
 [AttributeUsage(AttributeTargets.Method)]
-public sealed class ProgramFactAttribute(RequiredProgram program) : FactAttribute
+public sealed class ProgramFactAttribute : FactAttribute
 {
-    public RequiredProgram Program => program;
+    public ProgramFactAttribute(RequiredProgram program, [CallerFilePath] string? file = null, [CallerLineNumber] int line = -1)
+        : base(file, line)
+    {
+        Program = program;
+        Skip = Programs.ReasonToSkip(program);
+    }
 
-    public override string? Skip => Programs.ReasonToSkip(program);
+    public RequiredProgram Program { get; }
 }
 
 /// <inheritdoc cref="ProgramFactAttribute"/>
 [AttributeUsage(AttributeTargets.Method)]
-public sealed class ProgramTheoryAttribute(RequiredProgram program) : TheoryAttribute
+public sealed class ProgramTheoryAttribute : TheoryAttribute
 {
-    public RequiredProgram Program => program;
+    public ProgramTheoryAttribute(RequiredProgram program, [CallerFilePath] string? file = null, [CallerLineNumber] int line = -1)
+        : base(file, line)
+    {
+        Program = program;
+        Skip = Programs.ReasonToSkip(program);
+    }
 
-    public override string? Skip => Programs.ReasonToSkip(program);
+    public RequiredProgram Program { get; }
 }

@@ -1,3 +1,5 @@
+using AspireRedis.LocalServers;
+
 namespace AspireRedis.Harness;
 
 /// <summary>Finds the programs that tests need, and decides whether a test without its program is skipped.</summary>
@@ -6,10 +8,6 @@ public static class Programs
     private const string DebianPostgres = "/usr/lib/postgresql";
 
     private static readonly string[] s_browsers = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
-
-    /// <summary>Gets a value indicating whether a test must run, and therefore fail, although its program is missing.</summary>
-    /// <remarks><c>.ci/run</c> sets the variable, so that a failed installation cannot hide tests.</remarks>
-    public static bool AreRequired => Environment.GetEnvironmentVariable("TESTS_REQUIRE_PROGRAMS") == "1";
 
     /// <summary>Returns the path in the environment variable <c>CHROMIUM</c>, or else that of a browser in <c>PATH</c>, or null.</summary>
     public static string? FindChromium()
@@ -25,7 +23,7 @@ public static class Programs
     /// <summary>Returns the reason to skip a test that needs a program; null if the test must run.</summary>
     public static string? ReasonToSkip(RequiredProgram program)
     {
-        if (AreRequired)
+        if (Requires.IsStrict)
         {
             return null;
         }

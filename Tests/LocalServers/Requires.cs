@@ -8,6 +8,10 @@ public static class Requires
 {
     private static readonly Lazy<bool> s_hasContainerEngine = new(FindContainerEngine);
 
+    /// <summary>Gets a value indicating whether a test must run, and therefore fail, although its program is missing.</summary>
+    /// <remarks><c>.ci/run</c> sets the variable, so that a failed installation cannot hide tests.</remarks>
+    public static bool IsStrict => Environment.GetEnvironmentVariable("TESTS_REQUIRE_PROGRAMS") == "1";
+
     /// <summary>Gets a value indicating whether tests can run Redis as a local process.</summary>
     public static bool HasRedisServer { get; } = FindRedisServer();
 
@@ -57,7 +61,7 @@ public static class Requires
             return false;
         }
 
-        // A wrong path in the variable must fail the tests, not leave them out.
+        // A wrong path in the variable must fail the tests, not skip them.
         if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable(RedisServerBinary.EnvironmentVariable)))
         {
             return true;

@@ -26,4 +26,22 @@ public sealed class GuideProgramTests(PackedPackages packages, RedisFixture redi
             await program.WaitForOutputAsync(text);
         }
     }
+
+    [Fact]
+    public async Task Tutorial_program_gives_a_seat_to_one_buyer()
+    {
+        var url = ShopServices.NewUrl();
+        var program = await packages.BuildExampleAsync("web", "Seats");
+        await using var service = ServiceProcess.StartDotNet(program, new Dictionary<string, string?>
+        {
+            ["ConnectionStrings__redis"] = redis.ConnectionString,
+            ["ASPNETCORE_URLS"] = url,
+        });
+        using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = TimeSpan.FromMinutes(2) };
+        await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
+        var answers = await Task.WhenAll(Enumerable.Range(0, 5).Select(n => http.SendAsync(
+            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", IdempotencyKey.Of($"{n}") } } })));
+
+        Assert.Equal([200, 409, 409, 409, 409], answers.Select(answer => (int)answer.StatusCode).Order());
+    }
 }

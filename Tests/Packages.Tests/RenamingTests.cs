@@ -18,9 +18,9 @@ public sealed class RenamingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     private readonly List<(string Key, string Response)> _orders = [];
     private Task _traffic = Task.CompletedTask;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var process in _processes)
         {

@@ -38,9 +38,9 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
 
     private ReleaseProject Project => new(_directory.Path, "Parcels");
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var process in _processes)
         {

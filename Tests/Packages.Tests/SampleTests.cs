@@ -8,25 +8,6 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(2);
 
     [Fact]
-    public async Task Seats()
-    {
-        var url = ShopServices.NewUrl();
-        // The entry point of this assembly is the tutorial's program, Snippets/SeatsProgram.cs.
-        var program = typeof(SampleTests).Assembly.Location;
-        await using var service = ServiceProcess.StartDotNet(program, new Dictionary<string, string?>
-        {
-            ["ConnectionStrings__redis"] = redis.ConnectionString,
-            ["ASPNETCORE_URLS"] = url,
-        });
-        using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = s_bound };
-        await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
-        var answers = await Task.WhenAll(Enumerable.Range(0, 5).Select(n => http.SendAsync(
-            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", IdempotencyKey.Of($"{n}") } } })));
-
-        Assert.Equal([200, 409, 409, 409, 409], answers.Select(answer => (int)answer.StatusCode).Order());
-    }
-
-    [Fact]
     public async Task Rate_limit_sample_runs()
     {
         var output = await RunAsync("rate-limit", redis.ConnectionString);

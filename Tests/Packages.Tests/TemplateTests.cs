@@ -10,7 +10,7 @@ public sealed class TemplateTests(PackedPackages packages)
         using Aspire.Hosting.Testing;
         using Xunit;
 
-        [assembly: CollectionBehavior(DisableTestParallelization = true)]
+        [assembly: Xunit.v3.Parallelization(Mode = Xunit.Sdk.ParallelMode.None)]
 
         public sealed class RestartTests
         {

@@ -54,7 +54,7 @@ public sealed class ToolTests(PackedPackages packages)
             Environment =
             {
                 // The tool needs this variable if .NET is not in its default folder.
-                ["DOTNET_ROOT"] = Path.GetDirectoryName(Environment.ProcessPath),
+                ["DOTNET_ROOT"] = DotNet.Root,
                 ["REDISCLI_AUTH"] = Password,
             },
         })!;

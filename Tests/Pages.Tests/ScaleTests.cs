@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
-using Xunit.Abstractions;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;
 

@@ -198,13 +198,13 @@ public sealed class ShopVisitorTests(ShopVisitorTests.Services services, Chromiu
     }
 
     /// <summary>The shop on one Redis server that keeps its data through a crash.</summary>
-    public sealed class Services : IAsyncLifetime
+    public sealed class Services : ServerFixture
     {
         internal OwnServers Servers { get; private set; } = null!;
 
         internal LocalShop Shop { get; private set; } = null!;
 
-        public async Task InitializeAsync()
+        public override async Task StartAsync()
         {
             if (Programs.ReasonToSkip(RequiredProgram.Chromium) is not null)
             {
@@ -217,7 +217,7 @@ public sealed class ShopVisitorTests(ShopVisitorTests.Services services, Chromiu
             await Shop.StartAsync();
         }
 
-        public async Task DisposeAsync()
+        public override async ValueTask DisposeAsync()
         {
             await (Shop?.DisposeAsync() ?? default);
             await (Servers?.DisposeAsync() ?? default);

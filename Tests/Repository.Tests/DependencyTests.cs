@@ -1,5 +1,3 @@
-using Xunit;
-
 namespace AspireRedis.Repository.Tests;
 
 /// <summary>Checks the licences of all dependencies, because they also apply to users of our packages and of the shop.</summary>

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Xunit;
 
 namespace AspireRedis.Repository.Tests;
 
@@ -18,19 +17,21 @@ public sealed class TestScriptTests
         ./test --no-build $ARGUMENTS 3>&1 2>&1
         """;
 
-    [BashFact]
+    public TestScriptTests() => Assert.SkipWhen(OperatingSystem.IsWindows(), "Needs bash. On Windows, use WSL.");
+
+    [Fact]
     public async Task Complete_run_passes()
         => Assert.Equal((0, "1 passed, 0 failed"), await RunAsync(testOutcome: "Passed", runOutcome: "Completed"));
 
-    [BashFact]
+    [Fact]
     public async Task Failed_test_counts_once()
         => Assert.Equal((1, "0 passed, 1 failed"), await RunAsync(testOutcome: "Failed", runOutcome: "Failed"));
 
-    [BashFact]
+    [Fact]
     public async Task Crashed_test_host_counts_as_a_failure()
         => Assert.Equal((1, "1 passed, 1 failed"), await RunAsync(testOutcome: "Passed", runOutcome: "Failed"));
 
-    [BashFact]
+    [Fact]
     public async Task Project_and_filter_select_tests_together()
     {
         var (exitCode, lines) = await RunScriptAsync("--project Shop.Tests --filter Refund");
@@ -41,7 +42,7 @@ public sealed class TestScriptTests
         Assert.Contains("Refund", call);
     }
 
-    [BashFact]
+    [Fact]
     public async Task Project_without_fast_tests_runs_its_full_tests()
     {
         var (exitCode, lines) = await RunScriptAsync("--project Packages.Tests");
@@ -50,7 +51,7 @@ public sealed class TestScriptTests
         Assert.Contains("Speed!=Fast&Speed!=Long", Assert.Single(lines, IsCall), StringComparison.Ordinal);
     }
 
-    [BashFact]
+    [Fact]
     public async Task Project_with_only_long_tests_runs_them()
     {
         var (exitCode, lines) = await RunScriptAsync("--project Models.Tests");
@@ -59,7 +60,7 @@ public sealed class TestScriptTests
         Assert.Contains(lines, line => IsCall(line) && line.Contains("Speed=Long", StringComparison.Ordinal));
     }
 
-    [BashFact]
+    [Fact]
     public async Task Unknown_project_is_rejected_with_the_list_of_projects()
     {
         var (exitCode, lines) = await RunScriptAsync("--project Shop");
@@ -90,11 +91,5 @@ public sealed class TestScriptTests
         var output = await process.StandardOutput.ReadToEndAsync(timeout.Token);
         await process.WaitForExitAsync(timeout.Token);
         return (process.ExitCode, output.TrimEnd().Split('\n'));
-    }
-
-    [AttributeUsage(AttributeTargets.Method)]
-    private sealed class BashFactAttribute : FactAttribute
-    {
-        public override string? Skip => OperatingSystem.IsWindows() ? "Needs bash. On Windows, use WSL." : null;
     }
 }

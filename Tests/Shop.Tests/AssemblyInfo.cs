@@ -1,2 +1,2 @@
 // Many tests wait for services and servers, so more tests run in parallel than there are processors. The tests in memory do not wait.
-[assembly: CollectionBehavior(MaxParallelThreads = 3)]
+[assembly: Xunit.v3.Parallelization(MaxThreads = 3)]

@@ -7,7 +7,7 @@ namespace AspireRedis.Testing.Tests;
 
 public sealed class RedisConformanceTests(RedisFixture redis) : ConformanceCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

@@ -33,9 +33,9 @@ public sealed class TicketTests : IAsyncLifetime
         #endregion
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync() => await _app.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     [Fact]
     public async Task Seat_hold_expires_after_ten_minutes_and_frees_its_seats()

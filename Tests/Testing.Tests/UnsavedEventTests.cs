@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Testing.Tests;
 
 /// <summary>Tests the responses of Kestrel to requests that publish through a SQL outbox.</summary>
-public sealed class UnsavedEventTests : IAsyncLifetime, IDisposable
+public sealed class UnsavedEventTests : IAsyncLifetime
 {
     private readonly TemporaryDirectory _directory = new();
     private readonly InMemoryRedis _redis = new(new TestClock());
@@ -62,7 +62,7 @@ public sealed class UnsavedEventTests : IAsyncLifetime, IDisposable
         Assert.Equal(events, _redis.Published<Audited>().Count);
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Configuration["urls"] = "http://127.0.0.1:0";
@@ -84,14 +84,10 @@ public sealed class UnsavedEventTests : IAsyncLifetime, IDisposable
         _http.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _app.StopAsync();
         await _app.DisposeAsync();
-    }
-
-    public void Dispose()
-    {
         _http.Dispose();
         _directory.Dispose();
     }

@@ -1,4 +1,2 @@
-using Xunit;
-
 // Failovers depend on timeouts, so few tests run at a time.
-[assembly: CollectionBehavior(MaxParallelThreads = 2)]
+[assembly: Xunit.v3.Parallelization(MaxThreads = 2)]

@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

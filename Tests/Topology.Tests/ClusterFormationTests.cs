@@ -1,7 +1,6 @@
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

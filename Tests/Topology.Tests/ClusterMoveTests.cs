@@ -1,5 +1,4 @@
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

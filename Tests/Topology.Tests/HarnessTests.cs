@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Xunit;
 using Xunit.Sdk;
 
 namespace AspireRedis.Topology.Tests;

@@ -3,7 +3,6 @@ using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

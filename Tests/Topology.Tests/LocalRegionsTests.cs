@@ -1,7 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

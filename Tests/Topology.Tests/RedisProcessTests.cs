@@ -2,7 +2,6 @@ using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

@@ -1,7 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Hosting.Executables;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

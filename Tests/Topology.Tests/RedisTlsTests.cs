@@ -1,6 +1,5 @@
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

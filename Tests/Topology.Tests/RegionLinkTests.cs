@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 
@@ -12,7 +11,7 @@ public sealed class RegionLinkTests : IAsyncLifetime
     private readonly TcpListener _echo = new(IPAddress.Loopback, 0);
     private readonly TcpClient _client = new() { NoDelay = true };
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _echo.Start();
         var at = _link.Add(new("127.0.0.1", ((IPEndPoint)_echo.LocalEndpoint).Port));
@@ -26,7 +25,7 @@ public sealed class RegionLinkTests : IAsyncLifetime
         await EchoAsync(1);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _client.Dispose();
         _echo.Dispose();

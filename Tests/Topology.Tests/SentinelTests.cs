@@ -1,5 +1,4 @@
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests;
 

@@ -1,7 +1,6 @@
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Upgrade.Tests;
 

@@ -25,9 +25,9 @@ public sealed class ShopUpgradeTests : IAsyncLifetime
 
     private string Mails => Path.Combine(_directory.Path, "mail");
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_sites.Values.Select(site => site.DisposeAsync().AsTask()));
         await (_regions?.DisposeAsync() ?? default);

@@ -1,4 +1,4 @@
-using AspireRedis.Harness;
+using System.Runtime.CompilerServices;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.AppHost.Tests.Support;
@@ -7,9 +7,10 @@ namespace AspireRedis.AppHost.Tests.Support;
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class ContainerFactAttribute : FactAttribute
 {
-    public ContainerFactAttribute()
+    public ContainerFactAttribute([CallerFilePath] string? file = null, [CallerLineNumber] int line = -1)
+        : base(file, line)
     {
-        if (!Programs.AreRequired && !Requires.HasContainerEngine)
+        if (!Requires.IsStrict && !Requires.HasContainerEngine)
         {
             Skip = "This test needs a container engine. Start Docker or Podman, or run the test with 'eng/container-engine'.";
         }

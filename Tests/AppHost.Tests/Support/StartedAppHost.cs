@@ -17,16 +17,15 @@ namespace AspireRedis.AppHost.Tests.Support;
 /// Starts the AppHost with its dashboard once for all tests in the collection. By default, Redis runs in local processes if it is
 /// installed, and otherwise in containers.
 /// </summary>
-public sealed class StartedAppHost : IAsyncLifetime
+public sealed class StartedAppHost : ServerFixture
 {
     private static readonly TimeSpan s_startBound = TimeSpan.FromMinutes(8);
 
     private readonly TemporaryDirectory _directory = new();
-    private readonly string _mode;
+    private readonly string? _mode;
     private OtlpTee? _tee;
 
     public StartedAppHost()
-        : this(RedisMode.Available)
     {
     }
 
@@ -55,13 +54,14 @@ public sealed class StartedAppHost : IAsyncLifetime
     /// </summary>
     public Task<IReadOnlyList<(string Service, string Category, int Severity, string Text)>> StartLogs { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
     {
+        var mode = _mode ?? RedisMode.Available;
         using var bound = new CancellationTokenSource(s_startBound);
         _tee = await OtlpTee.StartAsync();
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.AppHost>(
             [
-                $"--Redis:Mode={_mode}", $"--Run:Directory={RunDirectory}", "--ASPIRE_DASHBOARD_UNSECURED_ALLOW_ANONYMOUS=true",
+                $"--Redis:Mode={mode}", $"--Run:Directory={RunDirectory}", "--ASPIRE_DASHBOARD_UNSECURED_ALLOW_ANONYMOUS=true",
                 $"--ASPIRE_DASHBOARD_OTLP_HTTP_ENDPOINT_URL=http://localhost:{Topology.PortAllocator.Next()}",
             ],
             (options, _) => options.DisableDashboard = false, bound.Token);
@@ -94,7 +94,7 @@ public sealed class StartedAppHost : IAsyncLifetime
             new AuthenticationHeaderValue("Bearer", await key.GetValueAsync(bound.Token));
     }
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (App is not null)
         {

@@ -3,7 +3,6 @@ using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.LockHistory.Running;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Contending.Locks;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests.LockHistory;
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.LockHistory.Running;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests.LockHistory;
 

@@ -2,7 +2,6 @@ using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.TransactionHistory;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Banking;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests.TransactionHistory;
 

@@ -15,9 +15,9 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
 
     private TestClient _client = null!;
 
-    public async Task InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
+    public async ValueTask InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await LimitAsync(0);
         await _client.DisposeAsync();

@@ -10,13 +10,13 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
 {
     private RedisProcess Server => redis.Redis[redis.Redis.Topology.Primary];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Server.Thaw();
         await Server.StartAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task LostToken_is_cancelled_while_the_server_is_frozen()

@@ -15,12 +15,12 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
 
     private RedisProcess Server => redis.Redis[redis.Redis.Topology.Primary];
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         Server.Thaw();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Theory]

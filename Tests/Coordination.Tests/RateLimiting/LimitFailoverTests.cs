@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using AspireRedis.Harness;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 

@@ -15,10 +15,10 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     private static int s_keys;
     private TestClient? _client;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
         => _client = await TestClient.ConnectAsync(redis.ConnectionString, configure: o => o.SyncTimeout = 60_000);
 
-    public async Task DisposeAsync() => await _client!.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _client!.DisposeAsync();
 
     [Fact]
     public void Token_bucket_matches_the_reference_model()

@@ -4,9 +4,9 @@ namespace AspireRedis.Coordination.Tests.RateLimiting;
 
 public sealed class LimitTelemetryTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
 {
-    public Task InitializeAsync() => redis.Redis[redis.Redis.Topology.Primary].StartAsync();
+    public async ValueTask InitializeAsync() => await redis.Redis[redis.Redis.Topology.Primary].StartAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Decisions_and_waits_are_counted_by_policy_and_never_by_partition()

@@ -14,16 +14,16 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     public static TheoryData<string> Kinds => [nameof(TokenBucketLimit), nameof(FixedWindowLimit), nameof(SlidingWindowLimit),
         nameof(ConcurrencyLimit)];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Server.Thaw();
         await Server.StartAsync();
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         Server.Thaw();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Theory]

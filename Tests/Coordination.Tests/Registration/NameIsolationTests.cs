@@ -43,7 +43,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
 
     private static RedisAccessRules Owner => new("owner");
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync();
         var options = RedisConnectionString.Parse(_servers.ConnectionString);
@@ -52,7 +52,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
         _admin = await ConnectionMultiplexer.ConnectAsync(options);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _admin.DisposeAsync();
         await _servers.DisposeAsync();

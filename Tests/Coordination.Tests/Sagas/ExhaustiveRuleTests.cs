@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Tests.Support.Sagas;
-using Xunit.Abstractions;
 using Xunit.Sdk;
 
 namespace AspireRedis.Coordination.Tests.Sagas;

@@ -11,9 +11,9 @@ public sealed class FailoverSagaModelTests : SagaModelCases, IAsyncLifetime
 
     protected override void FailOver() => _servers!.Server.Kill();
 
-    public override async Task InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 2, Sentinels = 3 });
+    public override async ValueTask InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 2, Sentinels = 3 });
 
-    async Task IAsyncLifetime.DisposeAsync()
+    async ValueTask IAsyncDisposable.DisposeAsync()
     {
         await DisposeAsync();
         await _servers!.DisposeAsync();

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Sagas;
 /// <summary>Runs the cases with a Redis user that has only the documented permissions.</summary>
 public sealed class RedisSagaTests(RedisFixture redis) : SagaCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var rules = new RedisAccessRules(Name).Sagas(Name).Records($"{Name}-account");
         var options = RedisConnectionString.Parse(redis.ConnectionString);

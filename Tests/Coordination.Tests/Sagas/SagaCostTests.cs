@@ -3,7 +3,6 @@ using AspireRedis.Coordination.Tests.Support.Sagas;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Sagas;
 
@@ -15,13 +14,13 @@ public sealed class SagaCostTests(ITestOutputHelper output) : SagaHosts, IAsyncL
     private OwnServers _servers = null!;
     private ConnectionMultiplexer _admin = null!;
 
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync(new());
         _admin = await ConnectionMultiplexer.ConnectAsync($"{_servers.ConnectionString},allowAdmin=true");
     }
 
-    async Task IAsyncLifetime.DisposeAsync()
+    async ValueTask IAsyncDisposable.DisposeAsync()
     {
         await DisposeAsync();
         await _admin.DisposeAsync();

@@ -42,9 +42,9 @@ public abstract class TestHosts : IAsyncLifetime
 
     protected ConcurrentQueue<DateTimeOffset> Occurrences { get; } = [];
 
-    public virtual Task InitializeAsync() => Task.CompletedTask;
+    public virtual ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
         _hosts.ForEach(host => host.Dispose());

@@ -160,9 +160,9 @@ public abstract class SqlTestBase(TestDatabase database) : IAsyncLifetime
 {
     private readonly List<App> _apps = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await StopAppsAsync();
         database.Dispose();

@@ -14,6 +14,11 @@ public sealed class TestDatabase(Action<DbContextOptionsBuilder> use, Action dis
 
     public static TestDatabase On(PostgresFixture postgres)
     {
+        if (Programs.ReasonToSkip(RequiredProgram.PostgreSql) is { } reason)
+        {
+            Assert.Skip(reason);
+        }
+
         var connection = $"{postgres.ConnectionString};Database=test_{Guid.NewGuid():N}";
         return new TestDatabase(options => options.UseNpgsql(connection), () =>
         {

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Xunit.Runner.InProc.SystemConsole;
 
 namespace AspireRedis.EntityFrameworkCore.Tests.Support;
 
@@ -13,11 +14,28 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
     public const string Handled = "handled";
     public const string Followed = "followed";
 
+    private const string Command = "worker";
+
     public static readonly string[] Keys = ["a", "b", "c", "d", "e", "f"];
 
-    public static void Main(string[] args)
+    public static ServiceProcess Start(IReadOnlyDictionary<string, string?> settings)
+        => ServiceProcess.StartDotNet(typeof(Worker).Assembly.Location, settings, [Command]);
+
+    /// <summary>The entry point of this assembly, which runs either a worker or the tests.</summary>
+    public static async Task<int> Main(string[] args)
     {
-        var builder = Host.CreateApplicationBuilder(args);
+        if (args is not [Command])
+        {
+            return await ConsoleRunner.Run(args);
+        }
+
+        Run();
+        return 0;
+    }
+
+    private static void Run()
+    {
+        var builder = Host.CreateApplicationBuilder();
         builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);
         if (builder.Configuration.GetConnectionString("tenants") is { } tenants)
         {

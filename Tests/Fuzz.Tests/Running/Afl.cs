@@ -65,7 +65,7 @@ internal sealed class Afl : IDisposable
             [
                 "-i", Path.Combine(AppContext.BaseDirectory, "Corpus", target.Name), "-o", output,
                 "-V", Number(Math.Ceiling(duration.TotalSeconds)), "-s", Number(seed), "-t", Number(s_hang.TotalMilliseconds), "-G", "4096",
-                "--", "dotnet", Path.Combine(Binaries, s_program), Program.Under, target.Name,
+                "--", "dotnet", Path.Combine(Binaries, s_program), Program.Fuzz, Program.Under, target.Name,
             ],
             log, environment: new Dictionary<string, string?>
             {
@@ -128,7 +128,7 @@ internal sealed class Afl : IDisposable
         var log = $"{kept}.log";
         File.Delete(log);
         using var process = ChildProcess.Start("dotnet",
-            [Path.Combine(AppContext.BaseDirectory, s_program), Program.Replay, target.Name, kept], log,
+            [Path.Combine(AppContext.BaseDirectory, s_program), Program.Fuzz, Program.Replay, target.Name, kept], log,
             environment: new Dictionary<string, string?>
             {
                 ["DOTNET_GCHeapHardLimit"] = HeapLimit.ToString("x", CultureInfo.InvariantCulture), ["DOTNET_DbgEnableMiniDump"] = "0",

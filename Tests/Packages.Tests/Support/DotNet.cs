@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 
 namespace AspireRedis.Packages.Tests.Support;
 
@@ -6,6 +7,9 @@ namespace AspireRedis.Packages.Tests.Support;
 internal static class DotNet
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
+
+    /// <summary>Gets the folder of the <c>dotnet</c> executable. The runtime is in its subfolder <c>shared/NAME/VERSION</c>.</summary>
+    public static string Root { get; } = Path.GetFullPath(Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "..", "..", ".."));
 
     /// <summary>Runs a command and returns its output. If the command fails, the test fails and shows the output.</summary>
     public static async Task<string> RunAsync(string directory, params string[] arguments)
@@ -24,7 +28,7 @@ internal static class DotNet
         start.Environment["UseSharedCompilation"] = "false";
         start.Environment["DOTNET_CLI_USE_MSBUILD_SERVER"] = "0";
         // Building an AppHost requires dnx, which is in the same folder as the dotnet executable. The dotnet in PATH may be just a link.
-        start.Environment["PATH"] += Path.PathSeparator + Path.GetDirectoryName(Environment.ProcessPath);
+        start.Environment["PATH"] += Path.PathSeparator + Root;
         // Removes the test process's build settings, which must not affect other projects.
         foreach (var name in start.Environment.Keys.Where(k => k.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase)
             && k != "MSBUILDDISABLENODEREUSE").ToList())

@@ -26,7 +26,7 @@ public sealed class PackedPackages : IAsyncLifetime
     /// <summary>Gets the folder for the test projects that use the packages.</summary>
     public string Projects => Path.Combine(_directory.Path, "projects");
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Directory.CreateDirectory(Feed);
         Directory.CreateDirectory(Projects);
@@ -79,9 +79,9 @@ public sealed class PackedPackages : IAsyncLifetime
         return Path.Combine(project, "out", $"{name}.dll");
     }
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _directory.Dispose();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 }

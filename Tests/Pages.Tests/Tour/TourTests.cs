@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
-using Xunit.Abstractions;
 using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests.Tour;

@@ -7,19 +7,21 @@ using AspireRedis.Tool;
 namespace AspireRedis.Regions.Tests.Backups;
 
 /// <summary>Tests backups and restores of one server. The Compose deployment runs the same script.</summary>
-public sealed class BackupFileTests : IAsyncLifetime, IDisposable
+public sealed class BackupFileTests : IAsyncLifetime
 {
     private readonly BackupTool _tool = new();
     private OwnServers _servers = null!;
 
     private RedisProcess Server => _servers.Server;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
         => _servers = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, ServerSettings = ["appendfsync always"] });
 
-    public async Task DisposeAsync() => await _servers.DisposeAsync();
-
-    public void Dispose() => _tool.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await _servers.DisposeAsync();
+        _tool.Dispose();
+    }
 
     [Fact]
     public async Task Restore_discards_permits_and_reports_and_sets_the_hold()

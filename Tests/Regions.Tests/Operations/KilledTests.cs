@@ -17,9 +17,9 @@ public sealed class KilledTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(20));
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(20));
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Region_switch_is_not_left_half_done_when_its_process_is_killed()

@@ -14,9 +14,9 @@ public sealed class PromotionTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Standby_is_promoted_when_the_active_region_dies_and_the_old_one_is_fenced()

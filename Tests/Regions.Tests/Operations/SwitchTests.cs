@@ -15,9 +15,9 @@ public sealed class SwitchTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(40));
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(40));
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Region_switches_in_both_directions_lose_nothing_and_pause_writes_only_briefly()

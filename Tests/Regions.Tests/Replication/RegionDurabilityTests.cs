@@ -14,9 +14,9 @@ public sealed class RegionDurabilityTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(40));
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(40));
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Region_durability_acknowledges_writes_only_when_the_standby_has_them()

@@ -12,9 +12,9 @@ public sealed class RejoinTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Primary_that_died_during_a_region_switch_rejoins_without_an_operator()

@@ -13,9 +13,9 @@ public sealed class StandbyTests : IAsyncLifetime
 
     private TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
     public async Task Standby_region_recovers_from_losing_its_agent_and_its_leading_node()

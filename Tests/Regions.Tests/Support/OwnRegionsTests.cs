@@ -14,9 +14,9 @@ public abstract class OwnRegionsTests : IAsyncLifetime
 
     private protected TwoRegions Regions => _regions!;
 
-    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
+    public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
-    public async Task DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
 
     protected static Task UntilAsync(Func<Task> assertion, string what) => Eventually.HoldsAsync(assertion, what, TwoRegions.Bound);
 

@@ -5,7 +5,7 @@ namespace AspireRedis.Regions.Tests.Support;
 /// <summary>
 /// Two regions shared by all tests of a class, each with an agent and a client. Either region may be active when a test begins.
 /// </summary>
-public sealed class SharedRegions : IAsyncLifetime
+public sealed class SharedRegions : ServerFixture
 {
     /// <summary>The time limit for each condition, which is long enough for a busy machine.</summary>
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(2);
@@ -21,7 +21,7 @@ public sealed class SharedRegions : IAsyncLifetime
 
     internal IReadOnlyList<string> Acknowledged => [.. _clients.Values.SelectMany(c => c.Acknowledged)];
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
     {
         _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(20));
         foreach (var region in new[] { TwoRegions.A, TwoRegions.B })
@@ -32,7 +32,7 @@ public sealed class SharedRegions : IAsyncLifetime
         _operator = Regions.CreateOperator(TwoRegions.A);
     }
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (_regions is not null)
         {

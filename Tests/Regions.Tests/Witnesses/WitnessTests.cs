@@ -15,14 +15,14 @@ public sealed class WitnessTests : IAsyncLifetime
     private LocalRedis _redis = null!;
     private RegionWitnesses _all = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = 3 }));
         _all = await ConnectAsync(0, 1, 2);
         await _all.InitializeAsync(s_first, s_stamp, TimeSpan.Zero, default);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var client in _clients)
         {

@@ -28,7 +28,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     private RedisDeployment Redis => _redis!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         await Server.ExecuteAsync(default, "FLUSHALL");
         _monitor = new RegionMonitor(OptionsOf("a"));
@@ -39,7 +39,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         _link = new NodeLink(options.EndPoints[0], options.EndPoints[0], options, Eventually.DefaultBound);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _link!.DisposeAsync();
         await Redis.DisposeAsync();

@@ -104,14 +104,13 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     private Task<object?> AskAsync(params string[] command) => servers.Own.Server.ExecuteAsync(default, command);
 
     /// <summary>A server with the shop's Redis users.</summary>
-    public sealed class Servers : IAsyncLifetime
+    public sealed class Servers : ServerFixture
     {
         internal OwnServers Own { get; private set; } = null!;
 
-        public async Task InitializeAsync()
+        public override async Task StartAsync()
             => Own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }.ForShop());
 
-        // Without redis-server, the start fails, but xunit still disposes the fixture.
-        public Task DisposeAsync() => Own?.DisposeAsync().AsTask() ?? Task.CompletedTask;
+        public override ValueTask DisposeAsync() => Own?.DisposeAsync() ?? ValueTask.CompletedTask;
     }
 }

@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.NetworkInformation;
 using AspireRedis.Topology;
-using Xunit.Abstractions;
 using static AspireRedis.Shop.Tests.Support.ComposeShop;
 
 namespace AspireRedis.Shop.Tests.Deployment;
@@ -15,9 +14,9 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private readonly ComposeShop _shop = new();
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync() => _shop.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
 
     [ComposeFact]
     public async Task Readme_commands_work_and_the_proxy_listens_only_on_loopback()

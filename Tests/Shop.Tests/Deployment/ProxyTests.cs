@@ -14,9 +14,9 @@ public sealed class ProxyTests : IAsyncLifetime
 {
     private readonly ComposeShop _shop = new();
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync() => _shop.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
 
     [ComposeFact]
     public async Task Proxy_ends_unfinished_requests_but_not_live_streams()

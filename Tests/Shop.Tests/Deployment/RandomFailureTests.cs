@@ -1,5 +1,3 @@
-using Xunit.Abstractions;
-
 namespace AspireRedis.Shop.Tests.Deployment;
 
 /// <summary>Lets three hosts fail under load. Each failure begins as soon as all servers have recovered from the previous one.</summary>

@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using Xunit.Abstractions;
 using static AspireRedis.Shop.Tests.Support.ComposeShop;
 
 namespace AspireRedis.Shop.Tests.Deployment;
@@ -12,9 +11,9 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private readonly ComposeShop _shop = new();
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public Task DisposeAsync() => _shop.DisposeAsync().AsTask();
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
 
     [ComposeFact]
     public async Task Primary_that_lost_its_data_does_not_wipe_its_replicas()

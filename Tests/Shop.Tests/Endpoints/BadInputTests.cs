@@ -160,10 +160,10 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
         { "bad%20id", """{"holder":"h","lines":[{"sku":"SKU","quantity":1}]}""", 400, "orderId" },
     };
 
-    public async Task InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5, price: 10);
+    public async ValueTask InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5, price: 10);
 
     // Invalid requests must not change the product. An accepted order would reduce its stock.
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
         => Assert.Equal(new ProductState(_sku, "Chair", 10, 5), await _shop.Inventory.GetFromJsonAsync<ProductState>($"/products/{_sku}"));
 
     [Theory]

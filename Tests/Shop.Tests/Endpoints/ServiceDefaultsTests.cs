@@ -33,9 +33,9 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
             .DisableRequestTimeout();
     });
 
-    public Task InitializeAsync() => _app.StartAsync();
+    public async ValueTask InitializeAsync() => await _app.StartAsync();
 
-    public async Task DisposeAsync() => await _app.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     [Fact]
     public async Task Library_and_multiplexer_connect_with_the_options_of_the_Aspire_client()

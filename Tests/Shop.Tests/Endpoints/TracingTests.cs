@@ -11,7 +11,7 @@ using OpenTelemetry.Trace;
 namespace AspireRedis.Shop.Tests.Endpoints;
 
 /// <summary>Runs the three services with a real Redis server, and records the spans that they export.</summary>
-public sealed class TracedShop : IAsyncLifetime
+public sealed class TracedShop : ServerFixture
 {
     private readonly RedisFixture _redis = new();
     private readonly ConcurrentDictionary<ActivityTraceId, ConcurrentDictionary<ActivitySpanId, Activity>> _traces = [];
@@ -29,9 +29,9 @@ public sealed class TracedShop : IAsyncLifetime
 
     public string Notifications => _shop.Notifications[0].Url;
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
     {
-        await _redis.InitializeAsync();
+        await _redis.StartAsync();
         // This processor runs last, so it receives the same spans as an exporter.
         _shop = new(_redis.ConnectionString, HostedService.Options(
             services => services.AddOpenTelemetry().WithTracing(tracing => tracing.AddProcessor(new Collector(_traces, _linking)))));
@@ -40,7 +40,7 @@ public sealed class TracedShop : IAsyncLifetime
         await _shop.StartAsync();
     }
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         await (_shop?.DisposeAsync() ?? default);
         await _redis.DisposeAsync();

@@ -2,7 +2,6 @@ using System.Net;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests.Faults;
 

@@ -13,9 +13,9 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
 {
     private readonly ShopSystem _shop = fixture.Shop;
 
-    public Task InitializeAsync() => _shop.WaitUntilWorkingAsync();
+    public async ValueTask InitializeAsync() => await _shop.WaitUntilWorkingAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Shop_keeps_acknowledged_orders_and_accepts_new_ones_after_the_primary_dies()

@@ -14,9 +14,9 @@ public sealed class RefusedMailTests : IAsyncLifetime
 
     public RefusedMailTests() => _shop = new("", HostedService.Options(services => services.UseInMemoryRedis(_redis)));
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync() => await _shop.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _shop.DisposeAsync();
 
     [Fact]
     public async Task Email_to_an_unknown_mailbox_is_not_retried()

@@ -5,7 +5,6 @@ using System.Text;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Configuration;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests.Orders;
 

@@ -15,12 +15,12 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     private readonly ShopSystem _shop = fixture.Shop;
     private string _sku = "";
 
-    public async Task InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5);
+    public async ValueTask InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5);
 
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         _shop.Gateway.IsFailing = false;
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Fact]

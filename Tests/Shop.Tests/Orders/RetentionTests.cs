@@ -6,7 +6,6 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Orders;
 using Microsoft.Extensions.Options;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests.Orders;
 

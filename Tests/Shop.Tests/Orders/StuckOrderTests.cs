@@ -14,9 +14,9 @@ public sealed class StuckOrderTests(ManualMemoryShopFixture fixture) : IClassFix
 
     private IConsumerGroups Groups => _shop.OrdersInstance.Get<IConsumerGroups>();
 
-    public async Task InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 1);
+    public async ValueTask InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 1);
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Order_times_out_while_payments_are_paused_and_is_never_charged()

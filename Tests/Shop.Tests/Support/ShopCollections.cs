@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.Shop.Tests.Support;
@@ -6,7 +7,7 @@ namespace AspireRedis.Shop.Tests.Support;
 /// A shop that several test classes use at the same time. Each test must create its own products and customers, and must not stop the Redis
 /// servers or the three shared services.
 /// </summary>
-public sealed class ShopFixture : IAsyncLifetime
+public sealed class ShopFixture : ServerFixture
 {
     private static readonly SemaphoreSlim s_gate = new(1, 1);
     private static ShopSystem? s_shop;
@@ -14,7 +15,7 @@ public sealed class ShopFixture : IAsyncLifetime
 
     public ShopSystem Shop { get; private set; } = null!;
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
     {
         await s_gate.WaitAsync();
         try
@@ -28,7 +29,7 @@ public sealed class ShopFixture : IAsyncLifetime
         }
     }
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         await s_gate.WaitAsync();
         try
@@ -47,13 +48,13 @@ public sealed class ShopFixture : IAsyncLifetime
 }
 
 /// <summary>A shop for all tests of one class.</summary>
-public abstract class OwnShopFixture(Func<Task<ShopSystem>> startAsync) : IAsyncLifetime
+public abstract class OwnShopFixture(Func<Task<ShopSystem>> startAsync) : ServerFixture
 {
     public ShopSystem Shop { get; private set; } = null!;
 
-    public async Task InitializeAsync() => Shop = await startAsync();
+    public override async Task StartAsync() => Shop = await startAsync();
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (Shop is not null)
         {

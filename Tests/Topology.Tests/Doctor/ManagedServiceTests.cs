@@ -4,7 +4,6 @@ using AspireRedis.Harness;
 using AspireRedis.Tool.Doctor;
 using AspireRedis.Tool.Doctor.Reading;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Doctor;
 

@@ -4,7 +4,6 @@ using AspireRedis.LocalServers;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Doctor;
 

@@ -5,7 +5,6 @@ using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Tool;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Doctor;
 
@@ -34,9 +33,9 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     public static TheoryData<string> Elsewhere => [.. s_elsewhere.Keys];
 
-    public Task InitializeAsync() => Redis.UpdatePrioritiesAsync();
+    public async ValueTask InitializeAsync() => await Redis.UpdatePrioritiesAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Doctor_tool_finds_no_problem_in_the_default_deployment()

@@ -1,7 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Doctor;
 

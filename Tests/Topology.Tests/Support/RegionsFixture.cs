@@ -1,21 +1,20 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Support;
 
 /// <summary>Starts two regions for one test class.</summary>
-public sealed class RegionsFixture : IAsyncLifetime
+public sealed class RegionsFixture : ServerFixture
 {
     private readonly TemporaryDirectory _directory = new();
     private LocalRegions? _regions;
 
     public LocalRegions Regions => _regions!;
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
         => _regions = await LocalRegions.StartAsync(_directory.Path, latency: TimeSpan.FromMilliseconds(20));
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         if (_regions is not null)
         {

@@ -1,5 +1,4 @@
 using AspireRedis.LocalServers;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Upgrade.Tests.Support;
 

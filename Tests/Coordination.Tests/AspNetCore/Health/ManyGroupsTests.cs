@@ -19,13 +19,13 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
     private OwnServers _servers = null!;
     private TestClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync();
         _client = await TestClient.ConnectAsync(_servers.ConnectionString);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _client.DisposeAsync();
         await _servers.DisposeAsync();

@@ -112,7 +112,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
         await Eventually.TrueAsync(async () => (await PostAsync("/refuse", amount: 2)).Body == "2", "the key is new again");
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
@@ -140,7 +140,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
         await _app.StartAsync();
     }
 
-    public async Task DisposeAsync() => await _app.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     private async Task<CommitResult<T>> RunAsync<T>(
         IIdempotentRequest request, Func<IRedisTransaction, Task<T>> transaction)

@@ -30,9 +30,9 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
 
     private IRedisStore Store => _apps[0].Services.GetRequiredService<IRedisStore>();
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _http.Dispose();
         await Task.WhenAll(_apps.Select(app => app.DisposeAsync().AsTask()));

@@ -20,7 +20,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
 
     private IRedisStore Store => _app.Services.GetRequiredService<IRedisStore>();
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var builder = WebApplication.CreateSlimBuilder();
@@ -46,7 +46,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         await _app.StartAsync();
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _app.DisposeAsync();
         await _servers.DisposeAsync();

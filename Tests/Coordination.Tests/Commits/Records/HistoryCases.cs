@@ -45,7 +45,7 @@ public abstract class HistoryCases : TestHosts
         await StartAsync(redis => Declare(redis));
         await AppendAsync(1, expectedVersion: 0);
 
-        var failures = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => Record.ExceptionAsync(() => AppendAsync(1, 1))));
+        var failures = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => Record.ExceptionAsync(() => AppendAsync(1, 1)).AsTask()));
 
         Assert.Equal(Enumerable.Repeat(2L, 9), failures.OfType<VersionConflictException>().Select(e => e.ActualVersion));
         Assert.Equal(2, await Store.TransactAsync(tx => tx.GetVersionAsync<Account>("ann")));

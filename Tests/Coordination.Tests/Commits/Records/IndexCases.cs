@@ -64,7 +64,7 @@ public abstract class IndexCases : TestHosts
         await StartAsync(redis => redis.Record<Hold>(Declare));
 
         var failures = await Task.WhenAll(Enumerable.Range(0, 20).Select(
-            i => Record.ExceptionAsync(() => Store.WriteAsync(tx => tx.Set($"{i}", new Hold("ann", "x", 1))))));
+            i => Record.ExceptionAsync(() => Store.WriteAsync(tx => tx.Set($"{i}", new Hold("ann", "x", 1)))).AsTask()));
 
         var winner = await ListAsync(Store.Query(s_byOwner, "ann"));
         Assert.Equal(Enumerable.Repeat(winner, 19), failures.OfType<DuplicateValueException>().Select(e => e.HolderId));

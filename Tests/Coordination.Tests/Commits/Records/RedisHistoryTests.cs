@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisHistoryTests(RedisFixture redis) : HistoryCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

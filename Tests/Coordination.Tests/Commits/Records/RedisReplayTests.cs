@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisReplayTests(RedisFixture redis) : ReplayCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await using var client = await TestClient.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         await client.Database.ExecuteAsync("FLUSHALL");

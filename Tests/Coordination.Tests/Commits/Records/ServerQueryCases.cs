@@ -4,7 +4,6 @@ using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Commits.Records;
 
@@ -54,7 +53,7 @@ public abstract class ServerQueryCases : QueryCases
 {
     protected abstract LocalDeployment Servers { get; }
 
-    public override Task InitializeAsync() => Servers.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await Servers.OnEachPrimaryAsync("FLUSHALL");
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = Servers.ConnectionString;

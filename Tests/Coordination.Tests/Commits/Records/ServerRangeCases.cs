@@ -5,7 +5,6 @@ using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Commits.Records;
 
@@ -64,7 +63,7 @@ public abstract class ServerRangeCases : RangeCases
 {
     protected abstract LocalDeployment Servers { get; }
 
-    public override Task InitializeAsync() => Servers.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await Servers.OnEachPrimaryAsync("FLUSHALL");
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = Servers.ConnectionString;

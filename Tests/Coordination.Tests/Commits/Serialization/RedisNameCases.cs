@@ -19,10 +19,10 @@ public sealed class MemoryRedisNameTests : RedisNameCases
 [Trait("Speed", "Fast")]
 public sealed class ServerRedisNameTests(RedisFixture servers) : RedisNameCases, IClassFixture<RedisFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 }
 

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Serialization;
 
 public sealed class RedisUnionStoreTests(RedisFixture redis) : UnionStoreCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Transactions;
 
 public sealed class RedisInputLimitTests(RedisFixture redis) : InputLimitCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

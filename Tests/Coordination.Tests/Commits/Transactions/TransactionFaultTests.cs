@@ -251,7 +251,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await using var host = await TestHost.StartAsync(redis.ConnectionString, WithHistory);
 
         await Assert.ThrowsAsync<ArgumentException>(() => host.Store.TransactAsync(
-            tx => Record.ExceptionAsync(() => tx.AppendAsync<Account>(new string('x', 10_000), new Credited("a")))));
+            tx => Record.ExceptionAsync(() => tx.AppendAsync<Account>(new string('x', 10_000), new Credited("a"))).AsTask()));
 
         Assert.Equal(0, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
     }

@@ -6,7 +6,6 @@ using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Connection.Cluster;
 
@@ -232,7 +231,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         }
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         foreach (var process in redis.Cluster.Processes.Values)
         {
@@ -243,7 +242,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         await redis.Cluster.WaitUntilCompleteAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private async Task SwitchOverAsync(int turns)
     {

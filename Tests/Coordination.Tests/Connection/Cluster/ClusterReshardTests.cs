@@ -4,7 +4,6 @@ using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Topology;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Connection.Cluster;
 

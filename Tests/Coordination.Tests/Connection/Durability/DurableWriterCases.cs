@@ -15,13 +15,13 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
 
     private IReadOnlyList<RedisProcess> _frozen = [];
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
     /// <summary>Resumes the replicas, even after a failed test.</summary>
-    public Task DisposeAsync()
+    public ValueTask DisposeAsync()
     {
         Thaw();
-        return Task.CompletedTask;
+        return ValueTask.CompletedTask;
     }
 
     [Theory]

@@ -16,7 +16,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
 
     private RedisProcess Replica => redis.Redis[redis.Redis.Topology.Replicas[0]];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Replica.Thaw();
         await redis.Redis.WaitUntilCompleteAsync();
@@ -24,7 +24,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
         await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "SCRIPT", "LOAD", s_count.Text);
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Write_acknowledged_with_Replica_durability_exists_on_the_replica()

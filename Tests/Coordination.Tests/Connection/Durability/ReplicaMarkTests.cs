@@ -13,9 +13,9 @@ public sealed class ReplicaMarkTests : IAsyncLifetime
 
     private string OfPrimary => _servers.Redis.Topology.ConnectionStringOf(_servers.Server.Node);
 
-    public async Task InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+    public async ValueTask InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
 
-    public async Task DisposeAsync() => await _servers.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _servers.DisposeAsync();
 
     [Fact]
     public async Task Instance_that_starts_without_the_replica_waits_for_it_but_the_promoted_server_does_not()

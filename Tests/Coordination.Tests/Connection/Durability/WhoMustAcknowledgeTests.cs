@@ -279,7 +279,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         }
     }
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         foreach (var process in redis.Redis.Processes.Values)
         {
@@ -289,7 +289,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         await redis.Redis.WaitUntilCompleteAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private async Task LostReplicaAsync(bool isFrozen)
     {

@@ -7,7 +7,6 @@ using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis.Configuration;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Connection.Failover;
 

@@ -7,7 +7,6 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Connection.Failover;
 

@@ -88,7 +88,7 @@ public sealed class SentinelFollowerTests(SentinelFixture redis)
         var before = await redis.Redis.CurrentPrimaryAsync();
         redis.Redis[before].Freeze();
         // This command is already in the suspended server's socket when the client switches to the new primary.
-        var inFlight = Record.ExceptionAsync(() => client.Deployment.EvaluateAsync(s_count, ["paused:in-flight"], []));
+        var inFlight = Record.ExceptionAsync(() => client.Deployment.EvaluateAsync(s_count, ["paused:in-flight"], [])).AsTask();
 
         await Eventually.TrueAsync(() => !Node(before).Equals(client.Shard.EndPoint), "the client uses another node", s_bound);
         Assert.IsType<RedisOutcomeUnknownException>(await inFlight.WaitAsync(s_bound));
@@ -193,7 +193,7 @@ public sealed class SentinelFollowerTests(SentinelFixture redis)
         => [.. ((string)(await server.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ').First(f => f.StartsWith("name=", StringComparison.Ordinal))[5..])];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         foreach (var process in redis.Redis.Processes.Values)
         {
@@ -203,7 +203,7 @@ public sealed class SentinelFollowerTests(SentinelFixture redis)
         await redis.Redis.WaitUntilCompleteAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private static IPEndPoint Node(RedisNode node) => new(IPAddress.Parse(node.Host), node.Port);
 }

@@ -49,7 +49,7 @@ public sealed class FailedSwitchoverTests
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
 
         var errors = await Task.WhenAll(Enumerable.Range(0, 2)
-            .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(maxPause: Eventually.DefaultBound))));
+            .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(maxPause: Eventually.DefaultBound)).AsTask()));
 
         // If the refused call had ended the write pause, the other call would have thrown an exception about lost writes.
         Assert.Contains(null, errors);

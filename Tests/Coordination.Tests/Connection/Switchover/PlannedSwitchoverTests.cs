@@ -134,9 +134,9 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
         Assert.Equal(before.Address.ToString(), EndPointCollection.ToString(result.From));
     }
 
-    public Task InitializeAsync() => redis.Redis.WaitUntilCompleteAsync();
+    public async ValueTask InitializeAsync() => await redis.Redis.WaitUntilCompleteAsync();
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private async Task<PlannedSwitchoverResult> SwitchOverAsync()
     {

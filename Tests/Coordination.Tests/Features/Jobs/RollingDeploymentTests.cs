@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Logging;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Jobs;
 

@@ -16,7 +16,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
     private IHost _old = null!;
     private IHost _current = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync();
         _old = await DeployAsync(hasIndex: false);
@@ -25,7 +25,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
         await KeepReportingAsync(20, _old, _current);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         foreach (var host in _hosts)
         {

@@ -15,7 +15,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
 
     private string _connectionString = redis.ConnectionString;
 
-    public override Task InitializeAsync() => SendAsync(redis.ConnectionString, "FLUSHALL");
+    public override async ValueTask InitializeAsync() => await SendAsync(redis.ConnectionString, "FLUSHALL");
 
     [Fact]
     public async Task New_index_gets_the_records_that_old_code_wrote_after_Redis_lost_its_data()

@@ -5,7 +5,6 @@ using AspireRedis.Coordination.Tests.Features.Projections.Support;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Projecting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Projections;
 
@@ -16,9 +15,9 @@ public sealed class ProjectionCostTests(ITestOutputHelper output) : IAsyncLifeti
 
     private OwnServers _servers = null!;
 
-    public async Task InitializeAsync() => _servers = await OwnServers.StartAsync();
+    public async ValueTask InitializeAsync() => _servers = await OwnServers.StartAsync();
 
-    public async Task DisposeAsync() => await _servers.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _servers.DisposeAsync();
 
     [Fact]
     public async Task Build_over_1000_events_of_200_KB_needs_a_heap_of_256_MB_at_most()

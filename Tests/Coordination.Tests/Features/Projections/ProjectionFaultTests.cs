@@ -12,9 +12,9 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
 {
     private OwnServers _servers = null!;
 
-    public async Task InitializeAsync() => _servers = await OwnServers.StartAsync();
+    public async ValueTask InitializeAsync() => _servers = await OwnServers.StartAsync();
 
-    public async Task DisposeAsync() => await _servers.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _servers.DisposeAsync();
 
     [Fact]
     public async Task Reads_are_refused_and_health_shows_the_progress_during_a_long_build()

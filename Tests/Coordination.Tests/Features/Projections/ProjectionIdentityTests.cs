@@ -17,9 +17,9 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
         Small,
     }
 
-    public Task InitializeAsync() => redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "FLUSHALL");
+    public async ValueTask InitializeAsync() => await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "FLUSHALL");
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Outline_and_its_hash_are_a_stored_format()

@@ -3,7 +3,6 @@ using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Projections;
 

@@ -8,10 +8,10 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 
 public sealed class ClusterTimerOwnerTests(ClusterFixture servers) : TimerOwnerCases, IClassFixture<ClusterFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
     }
 
     [Fact]

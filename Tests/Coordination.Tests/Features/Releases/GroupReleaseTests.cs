@@ -10,10 +10,10 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
     private readonly Type _ofBilling = OtherAssembly.Declare<Counting>("Billing", "Billing.Handler");
     private readonly Type _ofShipping = OtherAssembly.Declare<Counting>("Shipping", "Shipping.Handler");
 
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 
     [Fact]

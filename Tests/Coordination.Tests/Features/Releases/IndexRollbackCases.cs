@@ -20,10 +20,10 @@ public sealed class MemoryIndexRollbackTests : IndexRollbackCases
 
 public sealed class RedisIndexRollbackTests(RedisFixture servers) : IndexRollbackCases, IClassFixture<RedisFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 
     [Fact]

@@ -22,16 +22,16 @@ public sealed class MemoryNameOwnerTests : NameOwnerCases
 
 public sealed class ClusterNameOwnerTests(ClusterFixture servers) : NameOwnerCases, IClassFixture<ClusterFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
     }
 }
 
 public sealed class RedisUserNameOwnerTests(RedisFixture servers) : NameOwnerCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
         var rules = new RedisAccessRules("shop").Records("entry").Handles("erasure", "events:deleted");

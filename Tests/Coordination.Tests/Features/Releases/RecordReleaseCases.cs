@@ -28,10 +28,10 @@ public abstract class RecordReleaseCases : ReleaseHosts
 
     protected abstract LocalDeployment Servers { get; }
 
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = Servers.ConnectionString;
-        return OnEachPrimaryAsync(Servers, "FLUSHALL");
+        await OnEachPrimaryAsync(Servers, "FLUSHALL");
     }
 
     [Fact]

@@ -12,10 +12,10 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 /// <summary>Tests which starts count as a new release, and what becomes of a comparison that cannot run.</summary>
 public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, IClassFixture<RedisFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 
     [Fact]

@@ -9,10 +9,10 @@ public sealed class ReleasePreviewTests(RedisFixture servers) : ReleaseHosts, IC
 {
     private const string Setting = "Redis:ExitAfterReleaseCheck";
 
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 
     [Theory]

@@ -8,16 +8,16 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 
 public sealed class ClusterReleaseRuleTests(ClusterFixture servers) : ReleaseRuleCases, IClassFixture<ClusterFixture>
 {
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
     }
 }
 
 public sealed class RedisUserReleaseRuleTests(RedisFixture servers) : ReleaseRuleCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
         var rules = new RedisAccessRules("cinema")

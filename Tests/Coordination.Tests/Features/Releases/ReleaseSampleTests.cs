@@ -4,14 +4,13 @@ using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Limits;
 using Microsoft.Extensions.Hosting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Releases;
 
 /// <summary>Tests what the sample of the release check costs, and what it still finds.</summary>
 public sealed partial class ReleaseSampleTests(RedisFixture servers, ITestOutputHelper output) : ReleaseHosts, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = $"asyncTimeout=15000,{servers.ConnectionString}";
         await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");

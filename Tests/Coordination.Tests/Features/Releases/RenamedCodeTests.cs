@@ -10,10 +10,10 @@ public sealed class RenamedCodeTests(RedisFixture servers) : ReleaseHosts, IClas
     private readonly Type _formerSeat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat", "moved-seat");
     private readonly Type _movedSeat = OtherAssembly.Declare<SeatProperties>("Theatre", "Theatre.Halls.Place", "moved-seat");
 
-    public override Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
     }
 
     [Fact]

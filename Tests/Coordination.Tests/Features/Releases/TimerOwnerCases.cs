@@ -21,7 +21,7 @@ public sealed class MemoryTimerOwnerTests : TimerOwnerCases
 
 public sealed class RedisUserTimerOwnerTests(RedisFixture servers) : TimerOwnerCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
         var rules = new RedisAccessRules("shop").Handles("timers", "events:payment-overdue", "events:invoice-overdue");

@@ -11,7 +11,7 @@ public abstract class ServerTwoServicesCases(IRedisFixture redis) : TwoServicesC
 
     protected string ConnectionString { get; set; } = redis.ConnectionString;
 
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await using var client = await TestClient.ConnectAsync(ConnectionString);
         await Task.WhenAll(client.Deployment.Primaries.Select(primary => primary.Server.FlushAllDatabasesAsync()));

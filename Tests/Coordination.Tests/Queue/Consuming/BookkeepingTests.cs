@@ -9,7 +9,6 @@ using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 

@@ -474,7 +474,7 @@ public abstract class FinalCommitCases : TestHosts
     [Fact]
     public async Task Job_that_catches_the_failure_of_its_final_commit_has_failed()
     {
-        _job = context => Record.ExceptionAsync(() => context.CommitAsync(_ => Task.FromException(new IOException("no rate"))));
+        _job = context => Record.ExceptionAsync(() => context.CommitAsync(_ => Task.FromException(new IOException("no rate")))).AsTask();
         await StartJobAsync(isElsewhere: false);
 
         await Get<IRecurringJobs>().RunNowAsync("job");

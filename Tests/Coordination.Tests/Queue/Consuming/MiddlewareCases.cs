@@ -43,7 +43,7 @@ public abstract class MiddlewareCases : TestHosts
     [Fact]
     public async Task Middleware_cannot_hide_a_failed_commit()
     {
-        _around = (_, next) => Record.ExceptionAsync(next);
+        _around = (_, next) => Record.ExceptionAsync(next).AsTask();
         OnEvent = (_, context, token) => context.CommitAsync(
             tx => context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx, _name), token);
         await DeployHandlerAsync();
@@ -143,7 +143,7 @@ public abstract class MiddlewareCases : TestHosts
     [Fact]
     public async Task Middleware_cannot_hide_the_failure_of_a_step()
     {
-        _around = (_, next) => Record.ExceptionAsync(next);
+        _around = (_, next) => Record.ExceptionAsync(next).AsTask();
         _onStep = _ => throw new PermanentFailureException("Sold out.");
 
         var saga = await RunOneStepAsync(SagaStatus.Undone);

@@ -30,9 +30,9 @@ public abstract partial class OnceCases : IAsyncLifetime
     /// <summary>Gets the services of the host that has no faults, and runs no generated code.</summary>
     protected IServiceProvider Services => _hosts[0].Services;
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
         await Task.WhenAll(_hosts.Select(host => host.DisposeAsync().AsTask()));

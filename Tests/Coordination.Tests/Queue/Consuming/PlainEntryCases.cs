@@ -316,7 +316,7 @@ public sealed class MemoryPlainEntryTests : PlainEntryCases
 /// <summary>Runs the cases with a Redis user that has only the documented permissions.</summary>
 public sealed class RedisPlainEntryTests(RedisFixture redis) : PlainEntryCases, IClassFixture<RedisFixture>
 {
-    public override Task InitializeAsync() => redis.Redis.AddUserAsync(Rules);
+    public override async ValueTask InitializeAsync() => await redis.Redis.AddUserAsync(Rules);
 
     [Fact]
     public Task Own_event_is_checked_after_an_operator_has_edited_it() => AssertEditedEventIsCheckedAsync();
@@ -377,7 +377,7 @@ public sealed class RedisPlainEntryTests(RedisFixture redis) : PlainEntryCases, 
 
 public sealed class ClusterPlainEntryTests(ClusterFixture redis) : PlainEntryCases, IClassFixture<ClusterFixture>
 {
-    public override Task InitializeAsync() => redis.Cluster.AddUserAsync(Rules);
+    public override async ValueTask InitializeAsync() => await redis.Cluster.AddUserAsync(Rules);
 
     [Fact]
     public Task Own_event_is_checked_after_an_operator_has_edited_it() => AssertEditedEventIsCheckedAsync();

@@ -1,7 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Puppet.StreamWorkers;
 using StackExchange.Redis;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 

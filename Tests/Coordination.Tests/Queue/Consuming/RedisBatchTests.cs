@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 
 public sealed class RedisBatchTests(RedisFixture redis) : BatchCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         await using var connection = await ConnectAsync();
         await connection.GetServers()[0].FlushAllDatabasesAsync();

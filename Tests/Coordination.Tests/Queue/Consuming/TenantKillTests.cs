@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Puppet.StreamWorkers;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 

@@ -9,13 +9,13 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
 {
     private RedisProcess Replica => redis.Redis[redis.Redis.Topology.Replicas[0]];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         Replica.Thaw();
         await redis.Redis.WaitUntilCompleteAsync();
     }
 
-    public Task DisposeAsync() => Task.CompletedTask;
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     [Fact]
     public async Task Event_is_handled_only_after_it_is_replicated()

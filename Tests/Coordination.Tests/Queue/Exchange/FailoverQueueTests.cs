@@ -19,9 +19,9 @@ public sealed class FailoverQueueTests : QueueCases, IAsyncLifetime
         return Task.CompletedTask;
     };
 
-    public override async Task InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 2, Sentinels = 3 });
+    public override async ValueTask InitializeAsync() => _servers = await OwnServers.StartAsync(new() { Replicas = 2, Sentinels = 3 });
 
-    async Task IAsyncLifetime.DisposeAsync()
+    async ValueTask IAsyncDisposable.DisposeAsync()
     {
         await DisposeAsync();
         await _servers!.DisposeAsync();

@@ -14,9 +14,9 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
     private static ConsumerGroupOptions Options
         => new() { Group = "g", Durability = Durability.Replica, MinIdle = TimeSpan.FromMilliseconds(500) };
 
-    public async Task InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
+    public async ValueTask InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
 
-    public async Task DisposeAsync() => await _client.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _client.DisposeAsync();
 
     [Fact]
     public async Task Idle_consumer_does_not_wait_for_the_replica()

@@ -20,9 +20,9 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private TestTopic<Webhook> Fair => _plain.With(events => events.FairnessKey = call => call.Tenant);
 
-    public async Task InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
+    public async ValueTask InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
 
-    public async Task DisposeAsync() => await _client.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _client.DisposeAsync();
 
     [Fact]
     public async Task Permit_that_arrives_during_a_slow_call_is_used_in_the_next_call()

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Queue.Exchange;
 
 public sealed class RedisFairnessTests(RedisFixture redis) : FairnessCases, IClassFixture<RedisFixture>
 {
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

@@ -31,7 +31,7 @@ public sealed class RedisRetryShareTests(RedisFixture redis) : RetryShareCases, 
         await Eventually.TrueAsync(async () => await Database.KeyExistsAsync(s_keys[2..14]) == 0, "the queue has no keys");
     }
 
-    public override async Task InitializeAsync()
+    public override async ValueTask InitializeAsync()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.AllowAdmin = true;

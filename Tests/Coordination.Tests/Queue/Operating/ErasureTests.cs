@@ -22,13 +22,13 @@ public sealed class ErasureTests : IAsyncLifetime
 
     private RedisProcess Replica => _servers.Redis[_servers.Redis.Topology.Replicas[0]];
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0, ServerSettings = ["rdbcompression no"] });
         _host = await TestHost.StartAsync(_servers.ConnectionString, app => Declare(app));
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _host.DisposeAsync();
         await _servers.DisposeAsync();

@@ -18,7 +18,7 @@ public sealed class GroupMonitorTests(RedisFixture redis) : IClassFixture<RedisF
 
     private EventStream Stream => _topic.Type.Stream;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _client = await TestClient.ConnectAsync(redis.ConnectionString);
         _watcher = await TestClient.ConnectAsync(_proxy.ConnectionString);
@@ -30,7 +30,7 @@ public sealed class GroupMonitorTests(RedisFixture redis) : IClassFixture<RedisF
         await _monitor.ReadAsync(Stream, default);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _release.TrySetResult();
         await _monitor.DisposeAsync();

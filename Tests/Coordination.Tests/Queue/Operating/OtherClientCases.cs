@@ -37,9 +37,9 @@ public abstract class OtherClientCases : IAsyncLifetime
 
     private IConsumerGroups Groups => _service.Get<IConsumerGroups>();
 
-    public virtual async Task InitializeAsync() => _other = Keep(await TestHost.StartAsync(ConnectionString));
+    public virtual async ValueTask InitializeAsync() => _other = Keep(await TestHost.StartAsync(ConnectionString));
 
-    public virtual Task DisposeAsync() => StopHostsAsync();
+    public virtual async ValueTask DisposeAsync() => await StopHostsAsync();
 
     [Fact]
     public async Task Unread_entries_that_MAXLEN_deletes_are_reported_everywhere_for_an_hour()
@@ -456,7 +456,7 @@ public sealed class RedisOtherClientTests(RedisFixture redis) : OtherClientCases
         });
     }
 
-    public override async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         await base.DisposeAsync();
         await (_replicated?.DisposeAsync() ?? default);

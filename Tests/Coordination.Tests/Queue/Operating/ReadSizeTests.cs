@@ -16,13 +16,13 @@ public sealed class ReadSizeTests(RedisFixture redis) : IClassFixture<RedisFixtu
     private readonly TestTopic<Said> _topic = new($"{{sized-{Guid.NewGuid():N}}}");
     private TestClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _client = await TestClient.ConnectAsync(redis.ConnectionString);
         await _client.Groups.CreateAsync(_topic.Name, "g", StartPosition.Beginning);
     }
 
-    public async Task DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         await _client.Database.KeyDeleteAsync([_topic.Key, StreamKeys.DeadLettersOf(_topic.Key)]);
         await _client.DisposeAsync();

@@ -19,7 +19,7 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
     private readonly FakeTimeProvider _clock = new(DateTimeOffset.UtcNow);
     private TestClient _client = null!;
 
-    public async Task InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         _client = await TestClient.ConnectAsync(redis.ConnectionString);
         var fields = Numbered.Topic(_stream).Encode(new Numbered(0), "old");
@@ -30,7 +30,7 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
         }
     }
 
-    public async Task DisposeAsync() => await _client.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _client.DisposeAsync();
 
     [Fact]
     public async Task Consumer_trims_by_the_longest_period_of_publishers_that_have_stopped()

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Routing;
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>Runs the three services in this process with production settings, API keys and a token issuer.</summary>
-public sealed class DeployedShop : IAsyncLifetime
+public sealed class DeployedShop : ServerFixture
 {
     private readonly RedisFixture _redis = new();
     private Dictionary<string, HttpClient> _clients = [];
@@ -25,9 +25,9 @@ public sealed class DeployedShop : IAsyncLifetime
     public IEnumerable<RouteEndpoint> EndpointsOf(string service)
         => _shop.Services.Single(instance => instance.Project == service).Get<EndpointDataSource>().Endpoints.OfType<RouteEndpoint>();
 
-    public async Task InitializeAsync()
+    public override async Task StartAsync()
     {
-        await _redis.InitializeAsync();
+        await _redis.StartAsync();
         Issuer = await TokenIssuer.StartAsync();
         _shop = new(_redis.ConnectionString, HostedService.Options());
         _shop.Settings["DOTNET_ENVIRONMENT"] = _shop.Settings["ASPNETCORE_ENVIRONMENT"] = "Production";
@@ -49,7 +49,7 @@ public sealed class DeployedShop : IAsyncLifetime
             });
     }
 
-    public async Task DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         _clients.Values.ToList().ForEach(client => client.Dispose());
         await (_shop?.DisposeAsync() ?? default);

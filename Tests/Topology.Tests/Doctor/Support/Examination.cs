@@ -2,7 +2,6 @@ using System.Text.Json;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor;
 using AspireRedis.Tool.Doctor.Reading;
-using Xunit;
 
 namespace AspireRedis.Topology.Tests.Support;
 

@@ -25,9 +25,9 @@ public sealed class HoldTests : IAsyncLifetime
         _redis = _app.Services.GetRequiredService<InMemoryRedis>();
     }
 
-    public Task InitializeAsync() => Task.CompletedTask;
+    public ValueTask InitializeAsync() => ValueTask.CompletedTask;
 
-    public async Task DisposeAsync() => await _app.DisposeAsync();
+    public async ValueTask DisposeAsync() => await _app.DisposeAsync();
 
     [Fact]
     public async Task Seat_is_free_again_after_five_minutes()

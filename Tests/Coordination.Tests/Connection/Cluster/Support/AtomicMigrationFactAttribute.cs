@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.Coordination.Tests.Support;
@@ -10,11 +11,12 @@ internal sealed class AtomicMigrationFactAttribute : FactAttribute
     // For example, "Redis server v=8.8.0 sha=...".
     private static readonly string s_description = Requires.HasRedisServer ? DescribeServer() : "";
 
-    public AtomicMigrationFactAttribute()
+    public AtomicMigrationFactAttribute([CallerFilePath] string? file = null, [CallerLineNumber] int line = -1)
+        : base(file, line)
     {
         if (!Requires.HasRedisServer)
         {
-            // The test is left out when it starts its first server.
+            // The test is skipped when it starts its first server.
             return;
         }
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Projecting;
-using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Projections.Support;
 

@@ -100,7 +100,7 @@ internal sealed class Scenario
                 ? Task.CompletedTask
                 : attempt.RunDuplicateAsync(),
             Statement.Branch branch => BranchAsync(branch),
-            Statement.Catch guarded => Record.ExceptionAsync(() => RunAsync(guarded.Body)),
+            Statement.Catch guarded => Record.ExceptionAsync(() => RunAsync(guarded.Body)).AsTask(),
             Statement.Sequence sequence => RunInOrderAsync(sequence.Parts),
             Statement.Concurrent concurrent => Task.WhenAll(concurrent.Parts.Select(RunAsync)),
             _ => Task.CompletedTask,

@@ -1,8 +1,3 @@
-// The complete program of docs/tutorial/get-started.md. It is the entry point of this assembly, and SampleTests starts it.
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.Hosting;
-
 #region seats
 using AspireRedis.Coordination;
 
