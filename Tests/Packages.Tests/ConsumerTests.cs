@@ -37,30 +37,16 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
             new(HttpMethod.Post, "/seats/A1/hold?buyer=ann") { Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } })).StatusCode;
     }
 
-    [Theory]
-    [InlineData("lowest")]
-    [InlineData("aspire13")]
-    public async Task Outbox_works_in_an_application_that_pins_older_versions(string name)
+    [Fact]
+    public async Task Outbox_works_in_an_application_that_pins_its_packages()
     {
-        const string Lowest = """
-            <PackageVersion Include="Microsoft.Extensions.Diagnostics.HealthChecks" Version="11.0.0" />
-            <PackageVersion Include="Microsoft.Extensions.Logging" Version="11.0.0" />
-            <PackageVersion Include="OpenTelemetry.Api.ProviderBuilderExtensions" Version="1.15.3" />
-            """;
-        const string Aspire13 = """<PackageVersion Include="Aspire.StackExchange.Redis" Version="13.6.5" />""";
-        var project = Directory.CreateDirectory(Path.Combine(packages.Projects, name)).FullName;
+        var project = Directory.CreateDirectory(Path.Combine(packages.Projects, "pinned")).FullName;
         await File.WriteAllTextAsync(Path.Combine(project, "Directory.Packages.props"),
             $"""
             <Project>
-              <PropertyGroup>
-                <ManagePackageVersionsCentrally>true</ManagePackageVersionsCentrally>
-                <CentralPackageTransitivePinningEnabled>true</CentralPackageTransitivePinningEnabled>
-              </PropertyGroup>
+              <Import Project="{Path.Combine(Repository.Root, "Directory.Packages.props")}" />
               <ItemGroup>
                 <PackageVersion Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" Version="{packages.Version}" />
-                <PackageVersion Include="MediatR" Version="12.5.0" />
-                <PackageVersion Include="Microsoft.EntityFrameworkCore.Sqlite" Version="11.0.0" />
-                {(name == "lowest" ? Lowest : Aspire13)}
               </ItemGroup>
             </Project>
             """);
@@ -77,7 +63,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
                 <Compile Include="{Path.Combine(Repository.Root, "samples", "MovedApp", "*", "*.cs")}" />
                 <PackageReference Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" />
                 <PackageReference Include="MediatR;Microsoft.EntityFrameworkCore.Sqlite" />
-                <PackageReference Include="Aspire.StackExchange.Redis" Condition="{name != "lowest"}" />
+                <PackageReference Include="Aspire.StackExchange.Redis" />
               </ItemGroup>
             </Project>
             """);

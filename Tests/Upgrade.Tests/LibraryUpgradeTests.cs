@@ -4,7 +4,7 @@ using AspireRedis.Topology;
 
 namespace AspireRedis.Upgrade.Tests;
 
-/// <summary>Upgrades a service from the release of each stored format to this checkout, and rolls it back.</summary>
+/// <summary>Upgrades a service from the release of each stored format to this checkout. Only the previous version runs beside it.</summary>
 [Trait("Speed", "Long")]
 [Collection(nameof(StoredFormat))]
 public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHelper output) : IClassFixture<PostgresFixture>
@@ -19,7 +19,7 @@ public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHel
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Data_of_earlier_formats_opens_beside_its_release_and_after_a_rollback()
+    public async Task Data_of_earlier_formats_opens_after_their_instances_have_stopped()
     {
         StoredFormat[] formats = [StoredFormat.One, StoredFormat.Two];
         var builds = await Task.WhenAll(formats.Select(format => format.BuildServiceAsync()));
@@ -36,9 +36,14 @@ public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHel
         Assert.True(all.IsCompletedSuccessfully, string.Join("\n\n", all.Exception?.InnerExceptions ?? []));
     }
 
-    private static async Task CheckAsync(ServiceUpgrade upgrade, string old, string current)
+    private static async Task CheckAsync(ServiceUpgrade upgrade, StoredFormat format, string old, string current)
     {
         await upgrade.RunAsync(current, "check");
+        if (format != StoredFormat.Previous)
+        {
+            return;
+        }
+
         await Task.WhenAll(upgrade.RunAsync(old, "share"), upgrade.RunAsync(current, "share"));
         await upgrade.RunAsync(old, "check");
     }
@@ -53,7 +58,7 @@ public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHel
         using var upgrade = new ServiceUpgrade($"server of format {format.Number}", servers.Redis, DatabaseOf("server", format), output);
 
         await upgrade.WriteAsync(old);
-        await CheckAsync(upgrade, old, current);
+        await CheckAsync(upgrade, format, old, current);
     }
 
     private async Task UpgradeOnClusterWithUserAsync(StoredFormat format, string old, string current)
@@ -67,11 +72,17 @@ public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHel
         await upgrade.WriteAsync(old);
         if (format == StoredFormat.One)
         {
-            // This is an upgrade step of 0.2.0. Users of later formats keep their rules.
+            // This is an upgrade step of 0.2.0.
             await upgrade.ApplyRulesAsync(current);
         }
 
-        await CheckAsync(upgrade, old, current);
+        if (format == StoredFormat.Two)
+        {
+            // This is an upgrade step of 0.4.0. Users of the previous version keep their rules.
+            await upgrade.AddRuleAsync("(~tab:history:{* +rename)");
+        }
+
+        await CheckAsync(upgrade, format, old, current);
     }
 
     private string DatabaseOf(string topology, StoredFormat format) => $"{postgres.ConnectionString};Database={topology}{format.Number}";

@@ -11,6 +11,7 @@ using Microsoft.Extensions.Configuration;
 namespace AspireRedis.Upgrade.Tests;
 
 /// <summary>Upgrades the shop in two regions: first the standby, which then takes over, and then the other region.</summary>
+/// <remarks>The instances of a format before the previous one all stop first.</remarks>
 [Trait("Speed", "Long")]
 [Collection(nameof(StoredFormat))]
 public sealed class ShopUpgradeTests : IAsyncLifetime
@@ -76,8 +77,9 @@ public sealed class ShopUpgradeTests : IAsyncLifetime
         await DeployAsync("eu", format.Checkout);
         var orders = await FinishOrdersAsync(old);
 
-        var standby = await DeployAsync("eu", checkout: null);
-        await LeaveOrdersOpenAsync(old, orders);
+        var standby = format == StoredFormat.Previous
+            ? await UpgradeStandbyAsync(old, orders)
+            : await UpgradeAfterStopAsync(old, orders);
         await SwitchAsync(standby);
         if (format == StoredFormat.One)
         {
@@ -100,6 +102,21 @@ public sealed class ShopUpgradeTests : IAsyncLifetime
         {
             await service.UntilAsync("/health", "status=Healthy");
         }
+    }
+
+    private async Task<RegionSite> UpgradeStandbyAsync(RegionSite old, Dictionary<string, string> orders)
+    {
+        var standby = await DeployAsync("eu", checkout: null);
+        await LeaveOrdersOpenAsync(old, orders);
+        return standby;
+    }
+
+    private async Task<RegionSite> UpgradeAfterStopAsync(RegionSite old, Dictionary<string, string> orders)
+    {
+        await LeaveOrdersOpenAsync(old, orders);
+        await StopAsync("eu");
+        await DeployAsync("us", checkout: null);
+        return await DeployAsync("eu", checkout: null);
     }
 
     private async Task<Dictionary<string, string>> FinishOrdersAsync(RegionSite site)
@@ -133,14 +150,18 @@ public sealed class ShopUpgradeTests : IAsyncLifetime
         site.Inventory.Kill();
     }
 
+    private async Task StopAsync(string region)
+    {
+        if (_sites.Remove(region, out var site))
+        {
+            await site.DisposeAsync();
+        }
+    }
+
     /// <summary>Replaces the agent and the services of a region. Each checkout brings the rules of its Redis users.</summary>
     private async Task<RegionSite> DeployAsync(string region, string? checkout)
     {
-        if (_sites.Remove(region, out var former))
-        {
-            await former.DisposeAsync();
-        }
-
+        await StopAsync(region);
         foreach (var user in await ReadUsersAsync(checkout ?? Repository.Root))
         {
             string[] command = ["ACL", "SETUSER", user.Name, "resetkeys", "resetchannels", "-@all", "clearselectors", .. user.Rules.Split(' ')];

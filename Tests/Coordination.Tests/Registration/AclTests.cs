@@ -70,7 +70,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Rules_of_format_2_still_allow_inspecting_the_leases_that_they_cover()
+    public async Task Narrower_rules_allow_inspecting_the_leases_that_they_cover()
     {
         await using var own = await OwnServers.StartAsync();
         var login = await own.Redis.AddUserAsync(s_users["inspector"], word => word switch

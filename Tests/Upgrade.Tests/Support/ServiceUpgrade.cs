@@ -25,6 +25,12 @@ internal sealed class ServiceUpgrade(string name, LocalDeployment redis, string 
         await SetUserAsync();
     }
 
+    public Task AddRuleAsync(string rule)
+    {
+        _rules += $" {rule}";
+        return SetUserAsync();
+    }
+
     /// <summary>Kills the service in the middle of its work, adds more work, and then kills and restarts Redis.</summary>
     public async Task WriteAsync(string build)
     {

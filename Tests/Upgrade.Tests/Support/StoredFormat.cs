@@ -13,6 +13,9 @@ public sealed record StoredFormat(int Number, string Commit)
 
     public static StoredFormat Three { get; } = new(3, "510c8de8");
 
+    /// <summary>Gets the format of the only version whose instances may run beside those of this checkout.</summary>
+    public static StoredFormat Previous => Three;
+
     /// <summary>Gets the folder with the sources of the commit. It stays, so that the next run compiles only what has changed.</summary>
     public string Checkout => Path.Combine(Repository.Root, "artifacts", "formats", Commit);
 

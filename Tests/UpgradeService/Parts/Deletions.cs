@@ -32,7 +32,7 @@ internal sealed class Deletions : Part
     /// <summary>Runs beside an instance of another release, which takes some of the changes.</summary>
     public static async Task WorkAsync()
     {
-        foreach (var number in Numbers(1, BeganWithFormat1 ? 0 : Rounds))
+        foreach (var number in Numbers(1, Rounds))
         {
             var guest = $"{Release}-{number}";
             Notes.Add("guests of the rollout", guest);

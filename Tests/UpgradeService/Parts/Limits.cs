@@ -30,13 +30,9 @@ internal sealed class Limits : Part
     public override Task FinishAsync()
     {
         var left = Run == 1 ? 4 : 0;
-        if (!BeganWithFormat1)
-        {
-            return CallAsync(calls: 12, left, left);
-        }
 
-        // The upgrade steps of 0.2.0 say that configured limits count anew. After a rollback, the old count applies again.
-        return CallAsync(calls: 12, left, allowedByConfiguration: Run == 1 ? 10 : 4);
+        // The upgrade steps of 0.2.0 say that configured limits count anew.
+        return CallAsync(calls: 12, left, allowedByConfiguration: BeganWithFormat1 ? 10 : left);
     }
 
     private static async Task CallAsync(int calls, int allowedInCode, int allowedByConfiguration)

@@ -63,13 +63,7 @@ internal sealed class Rollout : Part
         var tokens = await WordsOfAsync("tokens");
         Expect("the turns under the lock", 2 * Rounds, tokens.Length);
         Expect("the fencing tokens rise", tokens.Order(StringComparer.Ordinal).Distinct().Joined(), tokens.Joined());
-#if !FORMAT_1
-        // Format 1 does not wake projections, so the changelog says to add one only after that rollout.
-        if (!BeganWithFormat1)
-        {
-            await EventuallyAsync("the row of the tally", new TallyRow(1 + (2 * Rounds)), () => Store.GetAsync<TallyRow>("all"));
-        }
-#endif
+        await EventuallyAsync("the row of the tally", new TallyRow(1 + (2 * Rounds)), () => Store.GetAsync<TallyRow>("all"));
         await MeetAsync("verified");
     }
 

@@ -77,7 +77,7 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Rows_of_format_2_with_a_rebuilt_converter_are_adopted_and_keep_their_checksum()
+    public async Task Rows_of_format_2_with_a_rebuilt_converter_are_adopted()
     {
         await using (var old = await BuildAsync(new CityRow(new("Oslo"))))
         {
@@ -90,9 +90,6 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
         await Eventually.TrueAsync(
             () => next.Log.Lines.Any(line => line.Text.Contains("adopted without a comparison", StringComparison.Ordinal)),
             "the adoption is logged");
-
-        await next.Get<IProjections>().RebuildAsync<CityRow>();
-        Assert.Equal("of another module", (string?)(await ReadStateAsync(next, s_stateKeys[0]))["checksum"]);
     }
 
     [Fact]

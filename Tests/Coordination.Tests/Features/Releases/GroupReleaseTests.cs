@@ -1,5 +1,6 @@
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Features.Releases;
@@ -184,22 +185,21 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         await AssertNoClashAsync(billing, shipping);
     }
 
-    [Theory]
-    [InlineData("Billing", true)]
-    [InlineData("Shipping", false)]
-    public async Task Report_of_format_2_is_compared_by_the_assembly(string assembly, bool isClash)
+    [Fact]
+    public async Task Report_that_format_2_has_left_is_readable()
     {
-        var report = $$"""
+        var stored = $$"""
             1000,1000 {"Id":"a","Service":"Billing","Process":"p","IsRunning":false,"Streams":[],"Extensions":[],"Jobs":[],
             "Groups":[{"Stream":"{{Stream}}","Group":"orders"}],"RecordChanges":{},"Migrations":[],"FailedChecks":[],
-            "Handlers":[{"Group":{"Stream":"{{Stream}}","Group":"orders"},"Assembly":"{{assembly}}"}]}
+            "Handlers":[{"Group":{"Stream":"{{Stream}}","Group":"orders"},"Assembly":"Billing"}]}
             """;
         await OnEachPrimaryAsync(servers.Redis, "SADD", UserKeys.Reporters, "default");
-        await OnEachPrimaryAsync(servers.Redis, "HSET", new UserKeys("default").Reports, "a", report);
+        await OnEachPrimaryAsync(servers.Redis, "HSET", new UserKeys("default").Reports, "a", stored);
 
-        var refusal = await Record.ExceptionAsync(() => DeployAsync(1, redis => AddHandler(redis, _ofShipping, "orders")));
+        var host = await DeployAsync(1, redis => AddHandler(redis, _ofShipping, "orders"));
 
-        Assert.Equal(isClash ? typeof(ReleaseRefusedException) : null, refusal?.GetType());
+        var reports = await host.Services.GetRequiredService<RedisBackend>().Instances.ReadAllAsync(CancellationToken.None);
+        Assert.Equal([new(Stream, "orders")], Assert.Single(reports, report => report.Service == "Billing").Groups);
     }
 
     [Fact]

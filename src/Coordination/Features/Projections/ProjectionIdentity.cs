@@ -85,12 +85,7 @@ internal sealed class ProjectionIdentity
     }
 
     /// <summary>Returns a new build for this code.</summary>
-    public BuildState CreateSuccessorOf(BuildState? current)
-    {
-        // If the checksum stays, instances with version 0.2 of the library can go on.
-        var keepsChecksum = current is { Phase: not BuildPhase.Removing } && !IsOutdated(current);
-        return BuildState.New(BuildPhase.Clearing, keepsChecksum ? current!.Checksum : _checksum) with { Identity = _hash };
-    }
+    public BuildState CreateBuild() => BuildState.New(BuildPhase.Clearing, _checksum) with { Identity = _hash };
 
     /// <summary>Stores the outline of a build, after its earlier keys have been deleted.</summary>
     public Task StoreOutlineAsync(BuildState build, CancellationToken cancellationToken)

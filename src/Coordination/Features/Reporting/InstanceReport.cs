@@ -23,9 +23,6 @@ internal sealed record InstanceReport(
     /// <summary>Gets the waiters for locks. Most of them wait inside the instance, where Redis cannot see them.</summary>
     public LockContention[]? Locks { get; init; }
 
-    /// <summary>Gets the assemblies of the application's handlers. Only version 0.2 of the library reports them.</summary>
-    public HandlerReport[]? Handlers { get; init; }
-
     /// <summary>Gets the application's classes in each group or leader service that it does not share.</summary>
     public ClassReport[]? Classes { get; init; }
 
@@ -73,7 +70,6 @@ internal sealed record InstanceReport(
             && Extensions.All(extension => IsName(extension?.Name) && extension.Steps.All(IsName))
             && Groups.All(group => group is not null)
             && (FormerGroups ?? []).All(group => IsName(group?.Stream.Name))
-            && (Handlers ?? []).All(handler => handler is not null)
             && (Classes ?? []).All(handler => handler is not null)
             && Jobs.All(job => IsName(job?.Name))
             && RecordChanges.Values.All(changes => changes?.All(change => change is not null) == true)
@@ -109,8 +105,6 @@ internal sealed record StreamReport(string Name, Partitions? Partitions, bool Us
 
     public EventStream ToStream() => new(Name, Partitions, UsesNameAsKey);
 }
-
-internal sealed record HandlerReport(ConsumerGroupRegistration Group, string Assembly);
 
 internal sealed record ClassReport(ConsumerGroupRegistration Group, string Name);
 

@@ -37,8 +37,7 @@ internal sealed class RedisGroupDirectory(RedisDeployment deployment, InstanceRe
 
     public static IEnumerable<ServiceGroup> GroupsOf(InstanceReport report)
     {
-        var reported = report.Classes ?? (report.Handlers ?? []).Select(handler => new ClassReport(handler.Group, handler.Assembly));
-        var classes = reported.ToLookup(handler => handler.Group, handler => handler.Name);
+        var classes = (report.Classes ?? []).ToLookup(handler => handler.Group, handler => handler.Name);
         var groupsAndLeaders = report.Groups.Union(classes.Select(ofGroup => ofGroup.Key));
         return groupsAndLeaders.Select(group => new ServiceGroup(report.Service, group, [.. classes[group]]));
     }

@@ -25,12 +25,8 @@ internal sealed record ServiceGroup(string Service, ConsumerGroupRegistration Gr
             return false;
         }
 
-        return IsExclusive && other.IsExclusive && !other.Classes.Any(HasClass);
+        return IsExclusive && other.IsExclusive && !other.Classes.Intersect(Classes).Any();
     }
-
-    // Version 0.2 of the library reports only the assembly.
-    private bool HasClass(string reported)
-        => Classes.Any(own => own == reported || own.EndsWith($", {reported}", StringComparison.Ordinal));
 
     // Both services produce the same key, so that the page for operators shows it once.
     private Finding DescribeClash(string otherService)

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The build to which the rows of a partition belong.</summary>
 /// <param name="Id">A random text. Each commit and each read of rows checks it.</param>
 /// <param name="Phase">The phase.</param>
-/// <param name="Checksum">The text by which version 0.2 of the library recognizes its rows. It depends on names of classes.</param>
+/// <param name="Checksum">The text that identifies the rows of a build without an <see cref="Identity"/>. It depends on names of classes.</param>
 /// <param name="Generations">
 /// The sum of the generations of the consumer groups. It rises when somebody deletes or restarts a group, which may then miss changes.
 /// </param>

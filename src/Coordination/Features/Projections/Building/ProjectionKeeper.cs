@@ -75,7 +75,7 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
             try
             {
                 var current = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
-                var clearing = projection.Identity.CreateSuccessorOf(current);
+                var clearing = projection.Identity.CreateBuild();
                 await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
                 _rebuildRequested.Raise();
                 return;
@@ -236,7 +236,7 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
     /// <summary>Begins a build with a new id, deletes all earlier rows, and lets the build accept changes.</summary>
     private async Task<BuildState> StartOverAsync(BuildState? current, CancellationToken cancellationToken)
     {
-        var clearing = projection.Identity.CreateSuccessorOf(current);
+        var clearing = projection.Identity.CreateBuild();
         var mayHaveOldRows = await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
         if (mayHaveOldRows)
         {
