@@ -190,22 +190,22 @@ internal sealed class MemoryStorage(
     {
         if (commit.Leases.Find(lease => !lease.IsHeld) is { } lost)
         {
-            return new CommitOutcome([], lost);
+            return new CommitOutcome.LostLease(lost);
         }
 
         if (state.Settings.RunTransactionsTwice && commit.IsFirstRun)
         {
-            return new CommitOutcome([nameof(state.Settings.RunTransactionsTwice)]);
+            return new CommitOutcome.Conflict([nameof(state.Settings.RunTransactionsTwice)]);
         }
 
         List<string> conflicts = [.. FindConflicts(commit)];
         if (conflicts.Count > 0)
         {
-            return new CommitOutcome(conflicts);
+            return new CommitOutcome.Conflict(conflicts);
         }
 
         var expiring = commit.KeysWithoutExpiry.Find(key => state.Records.GetValueOrDefault(key).ExpiresAt is not null);
-        return new CommitOutcome([]) { ExpiringKey = expiring };
+        return expiring is null ? CommitOutcome.Applied : new CommitOutcome.ExpiringKey(expiring);
     }
 
     private IEnumerable<string> FindConflicts(Commit commit)
@@ -268,64 +268,68 @@ internal sealed class MemoryStorage(
         state.Publishers.Add(events);
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
-            Apply(change);
+            EffectOf(change).Invoke();
         }
     }
 
-    private void Apply(Change change)
+    private Action EffectOf(Change change) => change switch
     {
-        switch (change)
+        Change.Write { Stored.Value: null } => () => Delete(change.Key),
+        Change.Write write => () => Store(write),
+        Change.Expire expiry => () => state.Expire(expiry.Key, expiry.TimeToLive),
+        Change.Move move => () => Move(move),
+        Change.Append append => () => StreamOf(append).Append(append.Key, ToPairs(append.Fields)),
+        Change.Schedule timer => () => Schedule(timer),
+        Change.Unschedule timer => () => StreamOf(timer).Timers.Remove(timer.Timer),
+        Change.Index { Score: { } score } index => () => state.Indexes.GetOrAdd(index.Key, () => new StoredIndex()).Set(index.Id, score),
+        Change.Index index => () => state.Indexes.GetValueOrDefault(index.Key)?.Remove(index.Id),
+        Change.Broadcast broadcast => () => state.Broadcast(broadcast.Channel, broadcast.Payload),
+    };
+
+    private void Delete(string key)
+    {
+        if (HashField.Parse(key) is { } field)
         {
-            case Change.Write { Stored.Value: null } when HashField.Parse(change.Key) is { } field:
-                state.Remove(field);
-                break;
-            case Change.Write { Stored.Value: null }:
-                state.Records.Remove(change.Key);
-                state.RecordKeys.Remove(change.Key);
-                state.Hashes.Remove(change.Key);
-                state.Indexes.Remove(change.Key);
-                break;
-            case Change.Write write when HashField.Parse(write.Key) is { } field:
-                state.Set(field, write.Stored);
-                break;
-            case Change.Expire expiry:
-                state.Expire(expiry.Key, expiry.TimeToLive);
-                break;
-            case Change.Write { KeepsTimeToLive: true } write when state.ValueOf(write.Key).Value is not null:
-                state.Records[write.Key] = (write.Stored, state.Records[write.Key].ExpiresAt);
-                break;
-            case Change.Write write:
-                var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;
-                state.Records[write.Key] = (write.Stored, expires ? state.Now + write.TimeToLive : null);
-                state.RecordKeys.Add(write.Key);
-                break;
-            case Change.Move move:
-                state.Hashes[move.Target] = state.Hashes[move.Key];
-                state.Hashes.Remove(move.Key);
-                state.ExpiringHashes.Enqueue(move.Target, state.Now + move.TimeToLive);
-                break;
-            case Change.Append append:
-                StreamOf(append).Append(append.Key, ToPairs(append.Fields));
-                break;
-            case Change.Schedule timer:
-                var dueAt = state.Now + timer.Delay ?? timer.DueAt;
-                StreamOf(timer).Timers.Set(new StoredTimer(timer.Timer, dueAt, timer.Key, ToPairs(timer.Fields)));
-                break;
-            case Change.Unschedule timer:
-                StreamOf(timer).Timers.Remove(timer.Timer);
-                break;
-            case Change.Index { Score: { } score } index:
-                state.Indexes.GetOrAdd(index.Key, () => new StoredIndex()).Set(index.Id, score);
-                break;
-            case Change.Index index:
-                state.Indexes.GetValueOrDefault(index.Key)?.Remove(index.Id);
-                break;
-            case Change.Broadcast broadcast:
-                state.Broadcast(broadcast.Channel, broadcast.Payload);
-                break;
-            default:
-                throw new NotSupportedException($"The change {change.GetType().Name} is not supported in memory.");
+            state.Remove(field);
+            return;
         }
+
+        state.Records.Remove(key);
+        state.RecordKeys.Remove(key);
+        state.Hashes.Remove(key);
+        state.Indexes.Remove(key);
+    }
+
+    private void Store(Change.Write write)
+    {
+        if (HashField.Parse(write.Key) is { } field)
+        {
+            state.Set(field, write.Stored);
+            return;
+        }
+
+        if (write.KeepsTimeToLive && state.ValueOf(write.Key).Value is not null)
+        {
+            state.Records[write.Key] = (write.Stored, state.Records[write.Key].ExpiresAt);
+            return;
+        }
+
+        var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;
+        state.Records[write.Key] = (write.Stored, expires ? state.Now + write.TimeToLive : null);
+        state.RecordKeys.Add(write.Key);
+    }
+
+    private void Move(Change.Move move)
+    {
+        state.Hashes[move.Target] = state.Hashes[move.Key];
+        state.Hashes.Remove(move.Key);
+        state.ExpiringHashes.Enqueue(move.Target, state.Now + move.TimeToLive);
+    }
+
+    private void Schedule(Change.Schedule timer)
+    {
+        var dueAt = state.Now + timer.Delay ?? timer.DueAt;
+        StreamOf(timer).Timers.Set(new StoredTimer(timer.Timer, dueAt, timer.Key, ToPairs(timer.Fields)));
     }
 
     private StoredStream StreamOf(Change change)

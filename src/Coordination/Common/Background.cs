@@ -30,6 +30,10 @@ internal static class Background
         return task;
     }
 
+    /// <summary>Waits for a task. If the token can end that wait, the task is <see cref="Observed"/>.</summary>
+    public static Task<T> ObservedWaitAsync<T>(this Task<T> task, CancellationToken cancellationToken)
+        => cancellationToken.CanBeCanceled ? task.Observed().WaitAsync(cancellationToken) : task;
+
     private static ExecutionContext CaptureEmptyContext()
     {
         ExecutionContext? context = null;

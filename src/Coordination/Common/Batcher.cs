@@ -36,8 +36,10 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
             _queues[key] = queue;
         }
 
-        _ = Background.Start(() => SendAllAsync(key, queue));
+        StartSending(key, queue);
     }
+
+    private void StartSending(TKey key, Queue<TItem> queue) => _ = Background.Start(() => SendAllAsync(key, queue));
 
     private async Task SendAllAsync(TKey key, Queue<TItem> queue)
     {

@@ -12,16 +12,13 @@ internal sealed class LeaseReleaser(LeaseScript script, TimeProvider clock, Leas
 
     /// <summary>Releases a lease, or removes a waiter from the queue. Never throws.</summary>
     /// <returns>true if Redis has replied; false if the release is retried in the background.</returns>
-    public async Task<bool> ReleaseAsync(LeaseWaiter waiter)
+    public Task<bool> ReleaseAsync(LeaseWaiter waiter) => _retries.RunAsync(() => TryReleaseAsync(waiter), waiter.Options.Ttl);
+
+    private async Task<bool> TryReleaseAsync(LeaseWaiter waiter)
     {
         // The client may still retry the last attempt. If it acquired the lease after the release, nobody would use
         // the lease.
         await waiter.Attempt.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return await _retries.RunAsync(() => TryReleaseAsync(waiter), waiter.Options.Ttl).ConfigureAwait(false);
-    }
-
-    private async Task<bool> TryReleaseAsync(LeaseWaiter waiter)
-    {
         try
         {
             var handoffTimeout = (long)await script.RunAsync("release", waiter).ConfigureAwait(false);

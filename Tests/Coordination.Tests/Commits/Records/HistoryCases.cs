@@ -330,7 +330,7 @@ public abstract class HistoryCases : TestHosts
             var number = Interlocked.Increment(ref _commits);
             if (number == 1)
             {
-                return new CommitOutcome([.. commit.Records]);
+                return new CommitOutcome.Conflict([.. commit.Records]);
             }
 
             if (number == 2)

@@ -154,6 +154,30 @@ public abstract class RangeCases : TestHosts
     }
 
     [Fact]
+    public async Task Record_moves_only_if_its_sort_key_changes_also_in_the_object_that_was_read()
+    {
+        var byRank = new OrderedIndex<Player, int>("by-rank", player => player.Rank);
+        await StartAsync(redis => redis.Record<Player>(record => record.Index(byRank)));
+        await Store.WriteAsync(tx => Array.ForEach([1, 2, 3], rank => tx.Set($"p{rank}", new Player { Rank = rank })));
+
+        await Store.TransactAsync(async tx =>
+        {
+            var moved = await tx.GetAsync<Player>("p1");
+            var unmoved = await tx.GetAsync<Player>("p2");
+            moved!.Rank = 4;
+            unmoved!.Games++;
+            tx.Set("p1", moved);
+            tx.Set("p2", unmoved);
+
+            // The second read returns this transaction's own write, whose score is not stored yet.
+            tx.Set("p1", (await tx.GetAsync<Player>("p1"))!);
+        });
+
+        var page = await Store.Query(byRank).ToPageAsync();
+        Assert.Equal(["p2", "p3", "p1"], page.Items.Select(item => item.Key));
+    }
+
+    [Fact]
     public async Task Page_count_and_enumeration_honour_their_token()
     {
         await StartAsync(Declare);
@@ -190,6 +214,14 @@ public abstract class RangeCases : TestHosts
 
     [RedisName("sale")]
     public sealed record Sale(string Shop, int Day);
+
+    [RedisName("player")]
+    public sealed class Player
+    {
+        public int Rank { get; set; }
+
+        public int Games { get; set; }
+    }
 
     [RedisName("pet")]
     [JsonDerivedType(typeof(Dog), "dog")]

@@ -109,10 +109,10 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var commit = new Commit { Reads = { [_name] = "another version" } };
-        var encoded = new CommitEncoder(_name, [new CommitCall(commit, leases: [], channelPrefix: null)], channelPrefix: null);
+        var encoded = new CommitEncoder(_name, [new CommitCall(commit, leases: [])], channelPrefix: null);
 
         var failed = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RedisStorage>("commit"), [.. encoded.Keys], [0, 60_000, .. encoded.Arguments]);
+            RedisScript.Load<RedisStorage>("commit"), encoded.Keys, [0, 60_000, .. encoded.Arguments]);
 
         Assert.Equal("1", (string?)failed);
         Assert.False(await client.Database.KeyExistsAsync(_name));

@@ -18,7 +18,7 @@ public abstract partial class ProjectionCases
         await StartWriterAsync();
         var reader = await StartBuiltAsync(redis => redis.AddSources().AddFigures().AddTicketRows().Services.InterceptCommits(
             (commit, storage) => commit is { IsFirstRun: true, Records.Count: > 0 }
-                ? Task.FromResult(new CommitOutcome(["a conflict"]))
+                ? Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict(["a conflict"]))
                 : storage.CommitAsync(commit)));
 
         await Store.AppendAsync("t0", new TicketOpened("t0", "sales"), new WatchersSet("t0", ["legal"]), new TicketAssigned("t0", "bob"));

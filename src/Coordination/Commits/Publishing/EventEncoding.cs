@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -87,9 +88,10 @@ internal sealed partial class EventEncoding
 
     /// <summary>Converts the JSON of an event to alternating names and values, and adds them to <paramref name="fields"/>.</summary>
     /// <exception cref="InvalidOperationException">The event is not written as a JSON object.</exception>
-    public void Encode(ReadOnlySpan<byte> json, List<RedisValue> fields)
+    public void Encode(ReadOnlyMemory<byte> json, List<RedisValue> fields)
     {
-        var root = JsonElement.Parse(json, new JsonDocumentOptions { MaxDepth = int.MaxValue });
+        using var document = JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = int.MaxValue });
+        var root = document.RootElement;
         if (root.ValueKind != JsonValueKind.Object)
         {
             throw new InvalidOperationException($"The event '{_eventType}' is not a JSON object.");
@@ -281,7 +283,7 @@ internal sealed partial class EventEncoding
         }
 
         var isString = value.ValueKind == JsonValueKind.String;
-        var text = Encoding.UTF8.GetBytes(isString ? value.GetString()! : value.GetRawText());
+        var text = isString ? Encoding.UTF8.GetBytes(value.GetString()!) : JsonMarshal.GetRawUtf8Value(value).ToArray();
         return IsString(form, text) == isString ? text : null;
     }
 

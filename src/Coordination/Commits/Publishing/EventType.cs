@@ -114,7 +114,11 @@ internal sealed class EventType
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         AddKeys(fields, value);
         StreamFields.AddHeaders(fields, headers);
-        span.InjectTraceContext(BaggageKeys, (name, text) => fields.AddRange([name, text]));
+        if (span is not null)
+        {
+            AddTraceContext(fields, span);
+        }
+
         _encoding.Encode(json, fields);
         return [.. fields];
     }
@@ -192,6 +196,9 @@ internal sealed class EventType
     }
 
     private EventEncoding? EncodingOf(int version) => version == Version ? _encoding : _earlier.GetValueOrDefault(version).Encoding;
+
+    private void AddTraceContext(List<RedisValue> fields, Activity span)
+        => span.InjectTraceContext(BaggageKeys, (name, text) => fields.AddRange([name, text]));
 
     /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
     private void AddKeys(List<RedisValue> fields, object value)

@@ -3,26 +3,37 @@ using System.Globalization;
 namespace AspireRedis.Coordination;
 
 /// <summary>The data about indexes and history that is stored with a record, such as <c>by-status/open @1798000000000 #4</c>.</summary>
-/// <param name="Lists">
-/// The lists that contain the record. Readers ignore an index entry if its list is missing here.
-/// </param>
-/// <param name="ExpiresAt">The Unix time in milliseconds at which a record with lists expires, by the writer's clock.</param>
-/// <param name="Version">The number of events in the history.</param>
-internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version)
+internal readonly record struct Memberships(string Text)
 {
-    public static Memberships Of(StoredRecord? record)
+    /// <summary>Gets the lists that contain the record. Readers ignore an index entry if its list is missing here.</summary>
+    public string[] Lists => ListsText.ToString().Split(' ', StringSplitOptions.RemoveEmptyEntries);
+
+    public bool HasLists => !ListsText.IsEmpty;
+
+    /// <summary>Gets the Unix time in milliseconds at which a record with lists expires, by the writer's clock.</summary>
+    public long? ExpiresAt => NumberAfter('@');
+
+    /// <summary>Gets the number of events in the history.</summary>
+    public long Version => NumberAfter('#') ?? 0;
+
+    // The names of lists are escaped, so they contain neither sign.
+    private ReadOnlySpan<char> ListsText
     {
-        var words = (record?.Memberships ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        var lists = Array.FindAll(words, word => word[0] is not ('@' or '#'));
-        return new Memberships(lists, NumberAfter('@', words), NumberAfter('#', words) ?? 0);
+        get
+        {
+            var end = Text.AsSpan().IndexOfAny('@', '#');
+            return end < 0 ? Text : Text.AsSpan(0, end).TrimEnd();
+        }
     }
 
-    /// <summary>
-    /// Returns the record's lists and id, so that <see cref="IndexSweeper"/> can remove its index entries after it
-    /// expires; null if it never expires or is in no list.
-    /// </summary>
-    public string? SweepNoteOf(string id)
-        => ExpiresAt is null || Lists.Length == 0 ? null : $"{string.Join(' ', Lists)}\n{id}";
+    public static Memberships Of(StoredRecord? record) => new(record?.Memberships ?? "");
+
+    public static Memberships Create(string[] lists, long? expiresAt, long version)
+    {
+        var expiry = expiresAt is null ? "" : $" @{expiresAt}";
+        var events = version == 0 ? "" : $" #{version}";
+        return new((string.Join(' ', lists) + expiry + events).TrimStart());
+    }
 
     /// <summary>Returns the parts of a <see cref="SweepNoteOf">note</see>.</summary>
     public static (string[] Lists, string Id) ParseSweepNote(string note)
@@ -31,23 +42,36 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
         return (parts[0].Split(' '), parts[1]);
     }
 
-    public override string ToString()
+    public bool Contains(string list)
     {
-        var expiry = ExpiresAt is null ? "" : $" @{ExpiresAt}";
-        var version = Version == 0 ? "" : $" #{Version}";
-        return (string.Join(' ', Lists) + expiry + version).TrimStart();
-    }
-
-    private static long? NumberAfter(char sign, string[] words)
-    {
-        foreach (var word in words)
+        var lists = ListsText;
+        foreach (var range in lists.Split(' '))
         {
-            if (word[0] == sign)
+            if (lists[range].SequenceEqual(list))
             {
-                return long.Parse(word.AsSpan(1), CultureInfo.InvariantCulture);
+                return true;
             }
         }
 
-        return null;
+        return false;
+    }
+
+    /// <summary>
+    /// Returns the record's lists and id, so that <see cref="IndexSweeper"/> can remove its index entries after it
+    /// expires; null if it never expires or is in no list.
+    /// </summary>
+    public string? SweepNoteOf(string id) => ExpiresAt is null || !HasLists ? null : $"{ListsText}\n{id}";
+
+    private long? NumberAfter(char sign)
+    {
+        var start = Text.IndexOf(sign, StringComparison.Ordinal);
+        if (start < 0)
+        {
+            return null;
+        }
+
+        var rest = Text.AsSpan(start + 1);
+        var end = rest.IndexOf(' ');
+        return long.Parse(end < 0 ? rest : rest[..end], CultureInfo.InvariantCulture);
     }
 }

@@ -135,6 +135,20 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
         return new Placement(this, GetListName(value, id, json), score);
     }
 
+    /// <summary>Returns the score of a record; null if it has no sort key, or the application's function throws.</summary>
+    public double? TryScore(object record)
+    {
+        try
+        {
+            return OrderOf?.Invoke(record) is { } order ? SortKey.ScoreOf(order) : null;
+        }
+        catch (Exception)
+        {
+            // Such a record must remain readable. Only its write fails.
+            return null;
+        }
+    }
+
     private static bool IsComparedExactly(Type type)
     {
         var isIntegerOrText = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;

@@ -51,7 +51,8 @@ internal sealed class RecordType
             earlier => earlier.Key,
             earlier => new Schema(earlier.Value.Type, json));
 
-        var indexes = string.Join(' ', options.Indexes.Values.Select(index => index.Label));
+        Indexes = [.. options.Indexes.Values];
+        var indexes = string.Join(' ', Indexes.Select(index => index.Label));
         var history = options.Fold is null ? "" : "#";
         Shape = HashOf($"{options.Version} {Schema.Description} {indexes}{history}");
         _shapeWithUnknown = HashOf(Shape);
@@ -70,6 +71,8 @@ internal sealed class RecordType
     public bool BelongsToJobs => Name.StartsWith(JobPrefix, StringComparison.Ordinal);
 
     public RecordDeclaration Options { get; }
+
+    public RecordIndex[] Indexes { get; }
 
     public IReadOnlyList<TypeChange> Changes { get; }
 
@@ -115,8 +118,9 @@ internal sealed class RecordType
         }
 
         var idStart = key.IndexOf("}:", StringComparison.Ordinal) + 2;
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(key[idStart..]));
-        return $"lock:{key[..idStart]}{Convert.ToHexStringLower(hash, 0, 12)}:record";
+        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
+        SHA256.HashData(Encoding.UTF8.GetBytes(key, idStart, key.Length - idStart), hash);
+        return $"lock:{key.AsSpan(0, idStart)}{Convert.ToHexStringLower(hash[..12])}:record";
     }
 
     /// <summary>Returns the name of the type in a record's key.</summary>
@@ -184,6 +188,18 @@ internal sealed class RecordType
 
     /// <summary>Returns whether a record was written with the current definition of the type.</summary>
     public bool IsCurrent(StoredRecord stored) => stored.Shape == Shape || stored.Shape == _shapeWithUnknown;
+
+    /// <summary>Returns false if there is no record, or if its header shows that it never expires.</summary>
+    public bool MayExpire(StoredRecord? stored)
+    {
+        if (stored is null)
+        {
+            return false;
+        }
+
+        // Only code with indexes stores the expiry.
+        return Indexes.Length == 0 || !IsCurrent(stored) || Memberships.Of(stored).ExpiresAt is not null;
+    }
 
     /// <summary>Returns whether other folds have computed a record, so that its events must be replayed.</summary>
     public bool NeedsReplay([NotNullWhen(true)] StoredRecord? stored)

@@ -19,6 +19,9 @@ internal sealed record RecordWrite(
 {
     public string Key { get; } = Type.KeyOf(Id);
 
+    /// <summary>Gets the object that <see cref="Json"/> describes, if no application code has it; otherwise, null.</summary>
+    public object? Restored { private get; init; }
+
     /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
     public long HistoryVersion { get; init; }
 
@@ -74,7 +77,7 @@ internal sealed record RecordWrite(
             return false;
         }
 
-        if (Memberships.Of(earlier).Lists.Contains(place.List))
+        if (Memberships.Of(earlier).Contains(place.List))
         {
             return true;
         }
@@ -98,8 +101,16 @@ internal sealed record RecordWrite(
             return [];
         }
 
-        var record = Type.Schema.Deserialize(Json);
-        var places = Type.Options.Indexes.Values.Select(index => index.Place(record, Id, Type.Schema.Json.Options));
-        return [.. places.OfType<Placement>()];
+        var record = Restored ?? Type.Schema.Deserialize(Json);
+        var places = new List<Placement>(Type.Indexes.Length);
+        foreach (var index in Type.Indexes)
+        {
+            if (index.Place(record, Id, Type.Schema.Json.Options) is { } place)
+            {
+                places.Add(place);
+            }
+        }
+
+        return places;
     }
 }

@@ -25,21 +25,26 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
         }
 
         var end = bytes.Span.IndexOf((byte)'\n');
-        var header = Encoding.UTF8.GetString(bytes.Span[..Math.Max(end, 0)]).Split(' ', 2);
-        var shapeAndVersion = header[0];
+        var header = bytes.Span[..Math.Max(end, 0)];
+        var space = header.IndexOf((byte)' ');
+        var shapeAndVersion = space < 0 ? header : header[..space];
         if (shapeAndVersion.Length <= ShapeLength
-            || !int.TryParse(shapeAndVersion.AsSpan(ShapeLength), CultureInfo.InvariantCulture, out var version))
+            || !int.TryParse(shapeAndVersion[ShapeLength..], CultureInfo.InvariantCulture, out var version))
         {
             throw new InvalidDataException($"The key '{key}' does not contain a record of this library.");
         }
 
-        var memberships = header.ElementAtOrDefault(1) ?? "";
-        return new StoredRecord(shapeAndVersion[..ShapeLength], version, memberships, bytes[(end + 1)..]);
+        var shape = Encoding.UTF8.GetString(shapeAndVersion[..ShapeLength]);
+        var memberships = space < 0 ? "" : Encoding.UTF8.GetString(header[(space + 1)..]);
+        return new StoredRecord(shape, version, memberships, bytes[(end + 1)..]);
     }
 
     public byte[] ToBytes()
     {
         var separator = Memberships.Length == 0 ? "" : " ";
-        return [.. Encoding.UTF8.GetBytes($"{Shape}{Version}{separator}{Memberships}\n"), .. Json.Span];
+        var header = $"{Shape}{Version}{separator}{Memberships}\n";
+        var bytes = new byte[Encoding.UTF8.GetByteCount(header) + Json.Length];
+        Json.Span.CopyTo(bytes.AsSpan(Encoding.UTF8.GetBytes(header, bytes)));
+        return bytes;
     }
 }

@@ -12,7 +12,7 @@ internal readonly record struct MarkKey(string Family, string Hash)
     /// <summary>Gets the value of an archived mark. <c>commit.lua</c> knows its version too.</summary>
     public static StoredValue Archived { get; } = new("archived", "handled"u8.ToArray());
 
-    public string Key => $"{Family}:{Hash}";
+    public string Key { get; } = $"{Family}:{Hash}";
 
     /// <summary>Gets the keys of the two sets.</summary>
     public string[] Archives => [$"{Family}:even", $"{Family}:odd"];

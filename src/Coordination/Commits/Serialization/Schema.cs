@@ -66,10 +66,13 @@ internal sealed class Schema
     /// value.
     /// </remarks>
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
-    public byte[] SerializeChecked(object value)
+    public byte[] SerializeChecked(object value) => SerializeChecked(value, out _);
+
+    /// <inheritdoc cref="SerializeChecked(object)"/>
+    public byte[] SerializeChecked(object value, out object restored)
     {
         var json = Serialize(value);
-        var restored = Restore(json);
+        restored = Restore(json);
         if (_getters?.FindLoss(value, restored) is { } loss)
         {
             throw CreateSchemaException(

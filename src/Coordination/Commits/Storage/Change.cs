@@ -4,12 +4,12 @@ namespace AspireRedis.Coordination;
 
 /// <summary>One operation of a commit, such as writing a key or publishing an event.</summary>
 /// <remarks>
-/// Handle a new kind in <c>CommitCall.Add</c> and <c>MemoryStorage.Apply</c>. <c>commit.lua</c> passes any Redis command on; if the
-/// command needs a certain type of key, add it to <c>KEY_TYPES</c> there. All writes take effect before the other changes. Only a
-/// <see cref="Write"/> is visible to later reads and respects a record's lock, so an operation on a record must write the whole record.
+/// <c>commit.lua</c> passes any Redis command on; if the command needs a certain type of key, add it to <c>KEY_TYPES</c> there.
+/// All writes take effect before the other changes. Only a <see cref="Write"/> is visible to later reads and respects a record's lock,
+/// so an operation on a record must write the whole record.
 /// </remarks>
 /// <param name="Key">The key that the change concerns.</param>
-internal abstract record Change(string Key)
+internal closed record Change(string Key)
 {
     /// <summary>Gets a value indicating whether the change only passes a deletion on to projections, so a full Redis accepts it.</summary>
     public bool ReportsDeletion { get; init; }

@@ -63,7 +63,7 @@ internal sealed class Commit
     public bool IsMainChange { get; set; }
 
     /// <summary>Gets a value indicating whether a full Redis accepts the commit: it may exceed the limit, or adds no data.</summary>
-    public bool EvenIfFull => MayExceedMemory || (Writes.Values.All(AddsNoData) && Changes.TrueForAll(AddsNoData));
+    public bool EvenIfFull => MayExceedMemory || (Changes.TrueForAll(AddsNoData) && Writes.Values.All(AddsNoData));
 
     private static bool AddsNoData(Change change) => change switch
     {
@@ -71,6 +71,6 @@ internal sealed class Commit
         Change.Write write => write.Stored.Value is null,
         Change.Index index => index.Score is null,
         Change.Unschedule or Change.Expire or Change.Broadcast => true,
-        _ => false,
+        Change.Append or Change.Move or Change.Schedule => false,
     };
 }

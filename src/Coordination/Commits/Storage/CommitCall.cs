@@ -1,196 +1,97 @@
-using System.Text;
+using System.Globalization;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A condition or a change in <c>commit.lua</c>.</summary>
-internal readonly record struct CommitOperation(string Name, string[] Keys, RedisValue[] Arguments);
-
-/// <summary>Translates one commit into the operations of <c>commit.lua</c>, and receives its result.</summary>
-internal sealed class CommitCall
+/// <summary>One commit on its way to <c>commit.lua</c>, and its result.</summary>
+/// <param name="commit">The commit. It must not change any more.</param>
+/// <param name="leases">The leases behind <see cref="Commit.Leases"/>.</param>
+internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
 {
-    private const int BytesPerArgument = 16;
-    private const int MaxPrefetchedBytes = 8 * 1024;
+    private const int BytesPerOperation = 48;
+    private const int BytesPerArgument = 2;
 
-    private readonly string? _channelPrefix;
+    public Commit Commit => commit;
 
-    public CommitCall(Commit commit, List<QueuedLease> leases, string? channelPrefix)
-    {
-        Commit = commit;
-        _channelPrefix = channelPrefix;
+    public List<QueuedLease> Leases => leases;
 
-        // The checks must keep this order, because the reply contains only their numbers.
-        foreach (var lease in leases)
-        {
-            AddCondition("holds", [lease.Key], lease.Holder);
-        }
-
-        foreach (var (key, version) in commit.Reads)
-        {
-            AddCheck(key, version);
-        }
-
-        foreach (var name in commit.FreeLocks)
-        {
-            var keys = LeaseKeys.Of(name);
-            string[] lockKeys = [keys.Lease!, keys.Queue!];
-            AddCondition("free", lockKeys);
-            Locks.AddRange(lockKeys);
-        }
-
-        foreach (var key in commit.KeysWithoutExpiry)
-        {
-            AddCondition("persistent", [key]);
-        }
-
-        foreach (var change in commit.Writes.Values.Concat(commit.Changes))
-        {
-            Add(change);
-        }
-    }
-
-    public Commit Commit { get; }
-
-    public List<CommitOperation> Conditions { get; } = [];
-
-    public List<CommitOperation> Changes { get; } = [];
-
-    /// <summary>Gets the keys of the checked records that the script may read together with those of other commits.</summary>
-    public List<string> SmallRecords { get; } = [];
-
-    /// <summary>Gets the keys of the locks that must be free, and of their queues.</summary>
-    public List<string> Locks { get; } = [];
+    /// <summary>Gets the keys of each lock that must be free, and of its queue.</summary>
+    public List<(string Lease, string Queue)> FreeLocks { get; } = commit.FreeLocks.ConvertAll(KeysOfLock);
 
     /// <summary>Gets the approximate size of the keys and arguments.</summary>
-    public long Bytes { get; private set; }
+    public long Bytes { get; } = Measure(commit);
 
     // Callers continue on the thread pool, so that they cannot delay each other.
     public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private void AddCondition(string name, string[] keys, params RedisValue[] arguments)
-        => AddTo(Conditions, new CommitOperation(name, keys, arguments));
-
-    private void Add(string name, string? key, params RedisValue[] arguments)
-        => AddTo(Changes, new CommitOperation(name, key is null ? [] : [key], arguments));
-
-    private void AddTo(List<CommitOperation> operations, CommitOperation operation)
+    /// <summary>Translates the numbers of the failed checks, which have the order of <see cref="CommitEncoder"/>.</summary>
+    public CommitOutcome OutcomeOf(string refusals)
     {
-        operations.Add(operation);
-        Bytes += operation.Keys is [var key, ..] ? key.Length : 0;
-        foreach (var argument in operation.Arguments)
+        if (refusals.Length == 0)
         {
-            Bytes += BytesPerArgument + argument.Length();
+            return CommitOutcome.Applied;
         }
+
+        var failed = Array.ConvertAll(refusals.Split(' '), number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
+        if (failed[0] < leases.Count)
+        {
+            leases[failed[0]].Lose();
+            return new CommitOutcome.LostLease(commit.Leases[failed[0]]);
+        }
+
+        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
+        var firstExpiryCheck = leases.Count + checkedNames.Length;
+        if (failed[0] >= firstExpiryCheck)
+        {
+            return new CommitOutcome.ExpiringKey(commit.KeysWithoutExpiry[failed[0] - firstExpiryCheck]);
+        }
+
+        // After a conflict, an expiry does not count, because the next run may not set that record.
+        var conflicts = failed.Where(check => check < firstExpiryCheck);
+        return new CommitOutcome.Conflict([.. conflicts.Select(check => checkedNames[check - leases.Count])]);
     }
 
-    private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
-
-    private void AddCheck(string key, string version)
+    private static (string Lease, string Queue) KeysOfLock(string name)
     {
-        if (HashField.Parse(key) is { } field)
-        {
-            AddCondition("unchanged-field", [field.Key], field.Name, version);
-        }
-        else if (MarkKey.Parse(key) is { } mark)
-        {
-            AddCondition("unchanged-mark", [mark.Key, .. mark.Archives], version, mark.Hash);
-        }
-        else
-        {
-            AddCondition("unchanged", [key], version);
-        }
-
-        // One MGET can check many records. It reads whole values instead of versions, so it is used only for small ones.
-        if (Commit.ReadBytes <= MaxPrefetchedBytes && Commit.Records.Contains(key))
-        {
-            SmallRecords.Add(key);
-        }
+        var keys = LeaseKeys.Of(name);
+        return (keys.Lease!, keys.Queue!);
     }
 
-    private void AddDeletion(string address)
+    private static long Measure(Commit commit)
     {
-        if (HashField.Parse(address) is { } field)
+        long bytes = BytesPerOperation * (commit.Leases.Count + commit.FreeLocks.Count);
+        foreach (var key in commit.Reads.Keys)
         {
-            Add("HDEL", field.Key, field.Name);
-        }
-        else
-        {
-            Add("DEL", address);
-        }
-    }
-
-    private void AddWrite(Change.Write write)
-    {
-        if (write.Stored.Value is not { } value)
-        {
-            AddDeletion(write.Key);
-            return;
+            bytes += BytesPerOperation + key.Length;
         }
 
-        byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
-        if (HashField.Parse(write.Key) is { } field)
+        foreach (var write in commit.Writes.Values)
         {
-            Add("HSET", field.Key, field.Name, text);
+            bytes += Measure(write);
         }
-        else if (write.KeepsTimeToLive)
+
+        foreach (var change in commit.Changes)
         {
-            Add("SET", write.Key, text, "KEEPTTL");
+            bytes += Measure(change);
         }
-        else if (write.TimeToLive is { } time)
-        {
-            var key = MarkKey.Parse(write.Key)?.Key ?? write.Key;
-            Add("SET", key, text, "PX", ToMilliseconds(time));
-        }
-        else
-        {
-            Add("SET", write.Key, text);
-        }
+
+        return bytes;
     }
 
-    private void Add(Change change)
+    private static long Measure(Change change)
     {
-        switch (change)
+        var content = change switch
         {
-            case Change.Write write:
-                AddWrite(write);
-                break;
-            case Change.Append append:
-                Add("XADD", append.Key, ["*", .. append.Fields]);
-                break;
-            case Change.Move move:
-                AddTo(Changes, new CommitOperation("RENAME", [move.Key, move.Target], []));
-                Add("PEXPIRE", move.Target, ToMilliseconds(move.TimeToLive));
-                break;
-            case Change.Schedule timer:
-                AddTimer(timer);
-                break;
-            case Change.Unschedule timer:
-                var schedule = StreamKeys.ScheduleOf(timer.Key);
-                Add("ZREM", schedule[0]!, timer.Timer);
-                Add("HDEL", schedule[1]!, timer.Timer);
-                break;
-            case Change.Index { Score: { } score } index:
-                Add("ZADD", index.Key, score, index.Id);
-                break;
-            case Change.Index index:
-                Add("ZREM", index.Key, index.Id);
-                break;
-            case Change.Broadcast broadcast:
-                Add("PUBLISH", key: null, _channelPrefix + broadcast.Key, broadcast.Payload);
-                break;
-            case Change.Expire expiry:
-                Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));
-                break;
-            default:
-                throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
-        }
+            Change.Write write => write.Stored.Value?.Length ?? 0,
+            Change.Append append => Measure(append.Fields),
+            Change.Schedule timer => Measure(timer.Fields) + (2 * timer.Timer.Length),
+            Change.Unschedule timer => 2 * timer.Timer.Length,
+            Change.Index index => index.Id.Length,
+            Change.Broadcast broadcast => broadcast.Payload.Length,
+            Change.Move or Change.Expire => 0,
+        };
+        return BytesPerOperation + change.Key.Length + content;
     }
 
-    private void AddTimer(Change.Schedule timer)
-    {
-        var schedule = StreamKeys.ScheduleOf(timer.Key);
-        var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
-        Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, timer.Key);
-        Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
-    }
+    private static long Measure(RedisValue[] fields) => TransactionInput.BytesOf(fields) + (BytesPerArgument * fields.Length);
 }

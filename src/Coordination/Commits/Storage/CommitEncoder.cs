@@ -1,36 +1,37 @@
-using System.Buffers;
-using System.Buffers.Binary;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Encodes the commits of one call as the keys and arguments of <c>commit.lua</c>.</summary>
-/// <remarks>
-/// Redis decodes MessagePack (https://github.com/msgpack/msgpack/blob/master/spec.md) in C, which is faster than a script can walk over
-/// single arguments. Its decoder lacks the binary type, so all bytes are sent as strings.
-/// </remarks>
+/// <remarks>Redis decodes MessagePack in C, which is faster than a script can walk over single arguments.</remarks>
 internal sealed class CommitEncoder
 {
-    private static readonly Format s_number = new(Short: 0x00, MaxShort: 127, Long: 0xce);
-    private static readonly Format s_array = new(Short: 0x90, MaxShort: 15, Long: 0xdd);
-    private static readonly Format s_string = new(Short: 0xa0, MaxShort: 31, Long: 0xdb);
+    // One MGET can check many records. It reads whole values instead of versions, so it is used only for small ones.
+    private const int MaxPrefetchedBytes = 8 * 1024;
+    private const int UsualKeysPerCommit = 5;
 
-    private readonly Dictionary<string, int> _positions = [];
-    private readonly ArrayBufferWriter<byte> _buffer;
+    private readonly Dictionary<string, int> _positions;
+    private readonly MessagePackWriter _pack;
+    private readonly string? _channelPrefix;
 
     public CommitEncoder(string receipt, List<CommitCall> calls, string? channelPrefix)
     {
-        _buffer = new ArrayBufferWriter<byte>(checked((int)calls.Sum(call => call.Bytes)) + 1);
+        _positions = new(2 + (UsualKeysPerCommit * calls.Count));
+        _pack = new MessagePackWriter(checked((int)calls.Sum(static call => call.Bytes)) + 1);
+        _channelPrefix = channelPrefix;
+
         AddKey(receipt);
-        AddKeyRange(calls.SelectMany(call => call.SmallRecords));
-        AddKeyRange(calls.SelectMany(call => call.Locks));
+        calls.ForEach(AddSmallRecords);
+        Arguments.Add(_positions.Count);
+        calls.ForEach(AddLocks);
+        Arguments.Add(_positions.Count);
         Arguments.Add(channelPrefix + StreamKeys.ChannelOf(""));
         foreach (var call in calls)
         {
-            var start = _buffer.WrittenCount;
-            Write(call.Conditions);
-            Write(call.Changes);
-            Arguments.Add(_buffer.WrittenMemory[start..]);
+            var start = _pack.Written.Length;
+            WriteConditions(call);
+            WriteChanges(call.Commit);
+            Arguments.Add(_pack.Written[start..]);
         }
 
         // While a slot moves, Redis refuses a missing key, even one that the script has just emptied. This key never exists, so Redis
@@ -39,77 +40,204 @@ internal sealed class CommitEncoder
         {
             AddKey($"{receipt}:missing");
         }
+
+        Keys = new RedisKey[_positions.Count];
+        foreach (var (key, position) in _positions)
+        {
+            Keys[position - 1] = key;
+        }
     }
 
-    public List<RedisKey> Keys { get; } = [];
+    public RedisKey[] Keys { get; }
 
     /// <summary>Gets the arguments that follow those of the receipt.</summary>
     public List<RedisValue> Arguments { get; } = [];
 
-    private void AddKeyRange(IEnumerable<string> keys)
-    {
-        foreach (var key in keys)
-        {
-            AddKey(key);
-        }
-
-        Arguments.Add(Keys.Count);
-    }
+    private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
     /// <summary>Adds a key unless the call already has it. Returns its position, starting at 1.</summary>
-    private int AddKey(string key)
+    private int AddKey(string key) => _positions.TryAdd(key, _positions.Count + 1) ? _positions.Count : _positions[key];
+
+    private void AddSmallRecords(CommitCall call)
     {
-        if (_positions.TryGetValue(key, out var position))
+        var commit = call.Commit;
+        foreach (var key in commit.Reads.Keys)
         {
-            return position;
-        }
-
-        Keys.Add(key);
-        _positions[key] = Keys.Count;
-        return Keys.Count;
-    }
-
-    private void Write(List<CommitOperation> operations)
-    {
-        Write(s_array, operations.Count);
-        foreach (var (name, keys, arguments) in operations)
-        {
-            Write(s_array, 1 + keys.Length + arguments.Length);
-            WriteString(name);
-            foreach (var key in keys)
+            if (commit.ReadBytes <= MaxPrefetchedBytes && commit.Records.Contains(key))
             {
-                Write(s_number, AddKey(key));
-            }
-
-            foreach (var argument in arguments)
-            {
-                WriteString(argument);
+                AddKey(key);
             }
         }
     }
 
-    private void WriteString(RedisValue value)
+    private void AddLocks(CommitCall call)
     {
-        var length = value.GetByteCount();
-        Write(s_string, length);
-        _buffer.Advance(value.CopyTo(_buffer.GetSpan(length)));
+        foreach (var (lease, queue) in call.FreeLocks)
+        {
+            AddKey(lease);
+            AddKey(queue);
+        }
     }
 
-    private void Write(Format format, int value)
+    /// <remarks>The checks must keep this order, because the reply contains only their numbers.</remarks>
+    private void WriteConditions(CommitCall call)
     {
-        var bytes = _buffer.GetSpan(1 + sizeof(int));
-        if (value <= format.MaxShort)
+        var commit = call.Commit;
+        _pack.BeginArray(call.Leases.Count + commit.Reads.Count + call.FreeLocks.Count + commit.KeysWithoutExpiry.Count);
+        foreach (var lease in call.Leases)
         {
-            bytes[0] = (byte)(format.Short | value);
-            _buffer.Advance(1);
-            return;
+            Write("holds", [lease.Key], lease.Holder);
         }
 
-        bytes[0] = format.Long;
-        BinaryPrimitives.WriteInt32BigEndian(bytes[1..], value);
-        _buffer.Advance(1 + sizeof(int));
+        foreach (var (key, version) in commit.Reads)
+        {
+            WriteCheck(key, version);
+        }
+
+        foreach (var (lease, queue) in call.FreeLocks)
+        {
+            Write("free", [lease, queue]);
+        }
+
+        foreach (var key in commit.KeysWithoutExpiry)
+        {
+            Write("persistent", [key]);
+        }
     }
 
-    /// <summary>The first byte of a type. In the short form, it also contains the number or the length.</summary>
-    private readonly record struct Format(byte Short, int MaxShort, byte Long);
+    private void WriteCheck(string key, string version)
+    {
+        if (HashField.Parse(key) is { } field)
+        {
+            Write("unchanged-field", [field.Key], field.Name, version);
+        }
+        else if (MarkKey.Parse(key) is { } mark)
+        {
+            var archives = mark.Archives;
+            Write("unchanged-mark", [mark.Key, archives[0], archives[1]], version, mark.Hash);
+        }
+        else
+        {
+            Write("unchanged", [key], version);
+        }
+    }
+
+    private void WriteChanges(Commit commit)
+    {
+        var header = _pack.BeginArray();
+        var count = 0;
+        foreach (var write in commit.Writes.Values)
+        {
+            count += WriteValue(write);
+        }
+
+        foreach (var change in commit.Changes)
+        {
+            count += WriteChange(change);
+        }
+
+        _pack.EndArray(header, count);
+    }
+
+    /// <returns>The number of operations, as for each method below.</returns>
+    private int WriteChange(Change change) => change switch
+    {
+        Change.Write write => WriteValue(write),
+        Change.Append append => WriteWithFields("XADD", append.Key, "*", append.Fields),
+        Change.Move move => Write("RENAME", [move.Key, move.Target]) + WriteExpiry(move.Target, move.TimeToLive),
+        Change.Schedule timer => WriteTimer(timer),
+        Change.Unschedule timer => WriteCancellation(timer),
+        Change.Index { Score: { } score } index => Write("ZADD", [index.Key], score, index.Id),
+        Change.Index index => Write("ZREM", [index.Key], index.Id),
+        Change.Broadcast broadcast => Write("PUBLISH", [], _channelPrefix + broadcast.Key, broadcast.Payload),
+        Change.Expire expiry => WriteExpiry(expiry.Key, expiry.TimeToLive),
+    };
+
+    private int WriteValue(Change.Write write)
+    {
+        var field = HashField.Parse(write.Key);
+        if (write.Stored.Value is null)
+        {
+            return field is { } deleted ? Write("HDEL", [deleted.Key], deleted.Name) : Write("DEL", [write.Key]);
+        }
+
+        if (field is { } changed)
+        {
+            Begin("HSET", [changed.Key], arguments: 2);
+            _pack.WriteStrings(changed.Name);
+            WriteStored(write.Stored);
+            return 1;
+        }
+
+        if (write.KeepsTimeToLive)
+        {
+            return WriteSet(write.Key, write.Stored, "KEEPTTL");
+        }
+
+        if (write.TimeToLive is { } time)
+        {
+            return WriteSet(MarkKey.Parse(write.Key)?.Key ?? write.Key, write.Stored, "PX", ToMilliseconds(time));
+        }
+
+        return WriteSet(write.Key, write.Stored);
+    }
+
+    private int WriteSet(string key, StoredValue stored, params ReadOnlySpan<RedisValue> options)
+    {
+        Begin("SET", [key], 1 + options.Length);
+        WriteStored(stored);
+        _pack.WriteStrings(options);
+        return 1;
+    }
+
+    private int WriteTimer(Change.Schedule timer)
+    {
+        var schedule = StreamKeys.ScheduleOf(timer.Key);
+        var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
+        return Write("due", [schedule[0]!], timer.Timer, due, timer.Delay is not null, timer.Key)
+            + WriteWithFields("timer", schedule[1]!, timer.Timer, timer.Fields);
+    }
+
+    private int WriteCancellation(Change.Unschedule timer)
+    {
+        var schedule = StreamKeys.ScheduleOf(timer.Key);
+        return Write("ZREM", [schedule[0]!], timer.Timer) + Write("HDEL", [schedule[1]!], timer.Timer);
+    }
+
+    private int WriteExpiry(string key, TimeSpan timeToLive) => Write("PEXPIRE", [key], ToMilliseconds(timeToLive));
+
+    private int WriteWithFields(string name, string key, string id, RedisValue[] fields)
+    {
+        Begin(name, [key], 1 + fields.Length);
+        _pack.WriteStrings(id);
+        _pack.WriteStrings(fields);
+        return 1;
+    }
+
+    private int Write(string name, ReadOnlySpan<string> keys, params ReadOnlySpan<RedisValue> arguments)
+    {
+        Begin(name, keys, arguments.Length);
+        _pack.WriteStrings(arguments);
+        return 1;
+    }
+
+    /// <summary>Writes the name and the keys of an operation. Its arguments must follow.</summary>
+    private void Begin(string name, ReadOnlySpan<string> keys, int arguments)
+    {
+        _pack.BeginArray(1 + keys.Length + arguments);
+        _pack.WriteStrings(name);
+        foreach (var key in keys)
+        {
+            _pack.WriteNumber(AddKey(key));
+        }
+    }
+
+    private void WriteStored(StoredValue stored)
+    {
+        var value = stored.Value!.Value;
+        _pack.BeginString(stored.Version.Length + 1 + value.Length);
+        _pack.WritePart(stored.Version);
+        _pack.WritePart(" ");
+        _pack.WritePart(value);
+    }
 }

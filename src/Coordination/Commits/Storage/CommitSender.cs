@@ -36,21 +36,19 @@ internal sealed class CommitSender
 
     /// <summary>Sends a commit. Returns the numbers of the checks that have failed; an empty text if it was applied.</summary>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
-    public async ValueTask<string> SendAsync(CommitCall call)
+    public ValueTask<string> SendAsync(CommitCall call)
     {
         var commit = call.Commit;
-        var admission = _deployment.Admission;
-        await admission.WaitAsync(_writer.RetryTimeout, CancellationToken.None).ConfigureAwait(false);
-        if (commit.HasChanges && admission.CommitRefusal is { } createRefusal)
+        if (commit.HasChanges && _deployment.Admission.CommitRefusal is { } createRefusal)
         {
             throw createRefusal();
         }
 
-        return await _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commitScript.Name, _ =>
+        return _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commitScript.Name, _ =>
         {
             _batcher.Add((commit.Partition, commit.Durability), call);
             return new ValueTask<string>(call.Result.Task);
-        }).ConfigureAwait(false);
+        });
     }
 
     private static void Complete(List<CommitCall> calls, string reply, NotDurableException? notDurable)
@@ -141,7 +139,7 @@ internal sealed class CommitSender
             var encoded = new CommitEncoder(receiptKey, calls, _deployment.ChannelPrefix);
             RedisValue[] arguments = [sequence, (long)lifetime.TotalMilliseconds, .. encoded.Arguments];
             var reply = await _writer
-                .EvaluateAsync(script, [.. encoded.Keys], arguments, durability, CancellationToken.None)
+                .EvaluateAsync(script, encoded.Keys, arguments, durability, CancellationToken.None)
                 .ConfigureAwait(false);
             if (isDurable && hasChanges)
             {

@@ -77,16 +77,3 @@ internal interface IStorage
     /// <summary>Returns true if an outage of this storage has caused an exception. Another Redis does not count.</summary>
     bool IsOwnOutage(Exception failure);
 }
-
-/// <summary>The result of a commit.</summary>
-/// <param name="Conflicts">The keys that have changed since they were read, and the names of the locks that are not free.</param>
-/// <param name="LostLease">A lease of the commit that is no longer held; null if there is none.</param>
-internal sealed record CommitOutcome(IReadOnlyList<string> Conflicts, ILease? LostLease = null)
-{
-    public static CommitOutcome Applied { get; } = new([]);
-
-    /// <summary>Gets one of the <see cref="Commit.KeysWithoutExpiry"/> that expires; null if none does, or another check has failed.</summary>
-    public string? ExpiringKey { get; init; }
-
-    public bool IsApplied => Conflicts.Count == 0 && LostLease is null && ExpiringKey is null;
-}

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using StackExchange.Redis;
 
@@ -33,11 +32,20 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
         var field = HashField.Parse(key);
         var name = field?.Key ?? key;
-        return Parse(name, await QueryAsync(name, GetAsync, cancellationToken).ConfigureAwait(false));
+        var fieldName = field?.Name;
+        try
+        {
+            var reading = deployment.PrimaryOf(name).RunCommandAsync(name, GetAsync, repeatable: true, cancellationToken);
+            return Parse(name, await reading.ConfigureAwait(false));
+        }
+        catch (RedisOutcomeUnknownException e)
+        {
+            throw e.AsRead();
+        }
 
-        Task<RedisValue> GetAsync(IDatabase database) => field is null
+        Task<RedisValue> GetAsync(IDatabase database) => fieldName is null
             ? database.StringGetAsync(name, CommandFlags.DemandMaster)
-            : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
+            : database.HashGetAsync(name, fieldName, CommandFlags.DemandMaster);
     }
 
     public async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
@@ -101,32 +109,9 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             return CommitOutcome.Applied;
         }
 
-        var leases = commit.Leases.ConvertAll(lease => QueuedLease.Of(lease, deployment)!);
-        var refusals = await _commits.SendAsync(new CommitCall(commit, leases, deployment.ChannelPrefix)).ConfigureAwait(false);
-        if (refusals.Length == 0)
-        {
-            return CommitOutcome.Applied;
-        }
-
-        var failed = Array.ConvertAll(
-            refusals.Split(' '),
-            number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
-        if (failed[0] < leases.Count)
-        {
-            leases[failed[0]].Lose();
-            return new CommitOutcome([], commit.Leases[failed[0]]);
-        }
-
-        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
-        var firstExpiryCheck = leases.Count + checkedNames.Length;
-        if (failed[0] >= firstExpiryCheck)
-        {
-            return new CommitOutcome([]) { ExpiringKey = commit.KeysWithoutExpiry[failed[0] - firstExpiryCheck] };
-        }
-
-        // After a conflict, an expiry does not count, because the next run may not set that record.
-        var conflicts = failed.Where(check => check < firstExpiryCheck);
-        return new CommitOutcome([.. conflicts.Select(check => checkedNames[check - leases.Count])]);
+        var call = new CommitCall(commit, commit.Leases.ConvertAll(QueuedLeaseOf));
+        await deployment.Admission.WaitAsync(writer.RetryTimeout, CancellationToken.None).ConfigureAwait(false);
+        return call.OutcomeOf(await _commits.SendAsync(call).ConfigureAwait(false));
     }
 
     public async Task<IndexEntry[]> ListAsync(
@@ -184,6 +169,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         => text.Length >= HeaderLength
             && text[StoredValue.VersionLength] == ' '
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
+
+    private QueuedLease QueuedLeaseOf(ILease lease) => QueuedLease.Of(lease, deployment)!;
 
     private async Task<StoredValue> ReadMarkAsync(MarkKey mark, CancellationToken cancellationToken)
     {

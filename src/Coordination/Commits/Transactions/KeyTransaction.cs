@@ -28,12 +28,12 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
     public ReadCache Cache => cache;
 
     /// <summary>Calls the transaction's function. When it has returned, its unfinished tasks can no longer use the transaction.</summary>
-    public async Task<T> CallAsync<T>(Func<Task<T>> function)
+    public async ValueTask<T> CallAsync<TTransaction, T>(Func<TTransaction, Task<T>> function, TTransaction transaction)
     {
         s_current.Value = this;
         try
         {
-            return await function().ConfigureAwait(false);
+            return await function(transaction).ConfigureAwait(false);
         }
         finally
         {
@@ -78,7 +78,7 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
                 _firstKey = key;
                 commit.Partition = HashTag.Of(key);
             }
-            else if (HashTag.Of(key) != commit.Partition)
+            else if (!HashTag.Has(key, commit.Partition))
             {
                 throw new PartitionException(
                     $"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. {_partitionRemedy}");

@@ -21,7 +21,7 @@ internal sealed record QueryTerms(RedisStore Store, RecordType Type, RecordIndex
     public QueryTerms InPartition(int partition) => this with { Tags = [Type.Layout.TagAt(partition)] };
 
     /// <summary>Returns whether an entry still has its record. That may have expired, and another one may have its id by now.</summary>
-    public bool IsInList([NotNullWhen(true)] StoredRecord? stored) => Memberships.Of(stored).Lists.Contains(List);
+    public bool IsInList([NotNullWhen(true)] StoredRecord? stored) => Memberships.Of(stored).Contains(List);
 
     public bool IsWithinBounds(object record) => Bounds.IsUnbounded || (Index.OrderOf!(record) is { } key && Bounds.Contains(key));
 }

@@ -11,7 +11,8 @@ internal sealed class ReadCache(IStorage storage)
     public bool Contains(string key) => _values.ContainsKey(key);
 
     /// <summary>Returns the value of a key. All callers get the same value until <see cref="Set"/> replaces it.</summary>
-    public Task<StoredValue> GetAsync(string key) => _values.GetOrAdd(key, storage.ReadAsync, CancellationToken.None);
+    public Task<StoredValue> GetAsync(string key)
+        => _values.GetOrAdd(key, static (key, storage) => storage.ReadAsync(key, CancellationToken.None), storage);
 
     public void Set(string key, StoredValue value) => _values[key] = Task.FromResult(value);
 

@@ -112,11 +112,7 @@ internal sealed partial class RedisStore
 
     /// <summary>Returns a record outside of a transaction; null if it does not exist.</summary>
     public Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
-    {
-        var key = type.KeyOf(id);
-        var reading = storage.ReadAsync(key, cancellationToken).Observed();
-        return CompleteReadAsync(type, new RecordRead(id, key, reading), cancellationToken);
-    }
+        => CompleteReadAsync(type, BeginRead(type, id, cancellationToken), cancellationToken);
 
     /// <summary>Returns the record of a read that has begun, after replaying its history if necessary; null if it does not exist.</summary>
     public async Task<StoredRecord?> CompleteReadAsync(RecordType type, RecordRead read, CancellationToken cancellationToken)
@@ -124,7 +120,16 @@ internal sealed partial class RedisStore
         var (id, key, reading) = read;
 
         // Until the first record of a type is written, each read checks its partitions. Both share a round trip.
-        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            _ = reading.Observed();
+            throw;
+        }
+
         var stored = await reading.ConfigureAwait(false);
         var record = StoredRecord.Parse(key, stored.Value);
         if (!type.NeedsReplay(record))
@@ -134,9 +139,17 @@ internal sealed partial class RedisStore
         }
 
         // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
-        return await RunAsync(tx => tx.Records.ReadStateAsync(type, id), s_withoutReplicas, cancellationToken)
-            .ConfigureAwait(false);
+        return await ReadInTransactionAsync(type, id, cancellationToken).ConfigureAwait(false);
     }
+
+    private RecordRead BeginRead(RecordType type, string id, CancellationToken cancellationToken)
+    {
+        var key = type.KeyOf(id);
+        return new RecordRead(id, key, storage.ReadAsync(key, cancellationToken));
+    }
+
+    private Task<StoredRecord?> ReadInTransactionAsync(RecordType type, string id, CancellationToken cancellationToken)
+        => RunAsync(tx => tx.Records.ReadStateAsync(type, id), s_withoutReplicas, cancellationToken);
 
     private QueryTerms TermsOf<T>(RecordIndex<T> index, object? value)
         where T : class

@@ -117,11 +117,13 @@ internal sealed partial class RedisStore(
     {
         ThrowIfInsideFunction();
         var type = records.Of<T>();
-        var reading = type.IsProjection ? Projections.ReadAsync(type, [type.TagOf(id.Text)], ReadAsync, cancellationToken) : ReadAsync();
-        var record = await reading.ConfigureAwait(false);
-        return type.Read<T>(type.KeyOf(id.Text), record);
+        if (type.IsProjection)
+        {
+            return type.Read<T>(type.KeyOf(id.Text), await ReadRowAsync(type, id.Text, cancellationToken).ConfigureAwait(false));
+        }
 
-        Task<StoredRecord?> ReadAsync() => ReadRecordAsync(type, id.Text, cancellationToken);
+        var read = BeginRead(type, id.Text, cancellationToken);
+        return type.Read<T>(read.Key, await CompleteReadAsync(type, read, cancellationToken).ConfigureAwait(false));
     }
 
     public async Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<string> ids, CancellationToken cancellationToken = default)
@@ -162,6 +164,9 @@ internal sealed partial class RedisStore(
         await function(tx).ConfigureAwait(false);
         return true;
     };
+
+    private Task<StoredRecord?> ReadRowAsync(RecordType rows, string id, CancellationToken cancellationToken)
+        => Projections.ReadAsync(rows, [rows.TagOf(id)], () => ReadRecordAsync(rows, id, cancellationToken), cancellationToken);
 
     private Task<T> StartAsync<T>(
         Func<Transaction, Task<T>> function,

@@ -10,10 +10,10 @@ namespace AspireRedis.Coordination;
 internal sealed class Transaction : KeyTransaction, IRedisTransaction
 {
     private readonly List<Func<Task>> _deferred = [];
-    private readonly ConcurrentStack<Activity?> _spans = new();
+    private readonly ConcurrentStack<Activity> _spans = new();
 
     // Each append waits for the previous one, so the last one fails if any has failed.
-    private Task<long> _lastAppend = Task.FromResult(0L);
+    private Task _lastAppend = Task.CompletedTask;
 
     public Transaction(RedisStore store, Commit commit, ReadCache cache)
         : base(commit, cache)
@@ -85,10 +85,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
                 $"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
         }
 
-        var json = type.Serialize(value);
+        var json = type.Schema.SerializeChecked(value, out var restored);
         var requiresNoExpiry = timeToLive is null && !keepTimeToLive;
         var write = Records.Write(new RecordWrite(type, id.Text, json, timeToLive)
         {
+            Restored = restored,
             RequiresNoExpiry = requiresNoExpiry,
             IsInput = true,
         });
@@ -107,8 +108,9 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         lock (Lock)
         {
-            _lastAppend = Records.AppendAsync(Store.Records.Of<T>(), id.Text, message, expectedVersion, _lastAppend);
-            return _lastAppend;
+            var appending = Records.AppendAsync(Store.Records.Of<T>(), id.Text, message, expectedVersion, _lastAppend);
+            _lastAppend = appending;
+            return appending;
         }
     }
 
@@ -173,7 +175,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         ArgumentNullException.ThrowIfNull(message);
         var type = Store.Channels.Of(typeof(T));
         var (payload, span) = type.Prepare(message, Activity.Current);
-        _spans.Push(span);
+        AddSpan(span);
         Input.AddChange(payload.Length);
         Add(new Change.Broadcast(type, payload));
     }
@@ -294,7 +296,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         lock (Lock)
         {
-            _lastAppend = Task.FromResult(0L);
+            _lastAppend = Task.CompletedTask;
             _deferred.Clear();
             Input.DiscardChanges();
             Records.Writes.Clear();
@@ -320,11 +322,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             }
             else if (!isSent)
             {
-                span?.IsAllDataRequested = false;
-                span?.ActivityTraceFlags = ActivityTraceFlags.None;
+                span.IsAllDataRequested = false;
+                span.ActivityTraceFlags = ActivityTraceFlags.None;
             }
 
-            span?.EndDetached();
+            span.EndDetached();
         }
     }
 
@@ -338,6 +340,14 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         }
 
         return partitionKey is null || Partitions.KeyIn(key) == Partitions.KeyIn(partitionKey);
+    }
+
+    private void AddSpan(Activity? span)
+    {
+        if (span is not null)
+        {
+            _spans.Push(span);
+        }
     }
 
     private RecordType WritableTypeOf<T>()
@@ -402,7 +412,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         Store.Events.NotePublish(type.Stream);
         var span = StreamTelemetry.StartSend(part, eventId);
-        _spans.Push(span);
+        AddSpan(span);
         if (isTimer)
         {
             TimerTrace.MarkTimer(span);

@@ -23,11 +23,11 @@ internal sealed class TransactionCall<T>(
     // Only a history that keeps growing faster than it is replayed, or keeps being replaced, needs this many replays.
     private const int MaxReplaysOfRecord = 10;
 
-    private readonly List<string> _replayedKeys = [];
+    private ImmutableList<string> _replayedKeys = [];
     private ImmutableDictionary<string, Replay> _replays = ImmutableDictionary<string, Replay>.Empty;
     private (RecordType Type, string Id)[] _longHistories = [];
     private Deadline _timeLimit;
-    private LockPlan _plan = new(store.Queue.NextTicket(), [.. options.Locks.Distinct().Order(StringComparer.Ordinal)], Locks: []);
+    private LockPlan _plan = new(store.Queue.NextTicket(), Sorted(options.Locks), Locks: []);
     private Commit? _lastCommit;
     private T _result = default!;
 
@@ -37,9 +37,19 @@ internal sealed class TransactionCall<T>(
         var telemetry = new TransactionTelemetry(_plan.Named, kind);
         try
         {
-            await RunUntilCommittedAsync().ConfigureAwait(false);
+            while (!await TryCommitInTimeAsync().ConfigureAwait(false))
+            {
+                await ReplayLongHistoriesAsync().ConfigureAwait(false);
+            }
+
             telemetry.End(_lastCommit, failure: null);
             return _result;
+        }
+        catch (RedisServerException e)
+        {
+            var rejection = new TransactionRejectedException(e);
+            telemetry.End(_lastCommit, rejection);
+            throw rejection;
         }
         catch (Exception e)
         {
@@ -48,20 +58,7 @@ internal sealed class TransactionCall<T>(
         }
     }
 
-    private async Task RunUntilCommittedAsync()
-    {
-        try
-        {
-            while (!await TryCommitInTimeAsync().ConfigureAwait(false))
-            {
-                await ReplayLongHistoriesAsync().ConfigureAwait(false);
-            }
-        }
-        catch (RedisServerException e)
-        {
-            throw new TransactionRejectedException(e);
-        }
-    }
+    private static string[] Sorted(IEnumerable<string> names) => names.Any() ? [.. names.Distinct().Order(StringComparer.Ordinal)] : [];
 
     /// <summary>Runs the function until it commits, or until the timeout.</summary>
     /// <returns>false if the function needs a history that is too long to replay inside the transaction.</returns>
@@ -100,7 +97,7 @@ internal sealed class TransactionCall<T>(
                 throw new TransactionTimeoutException(options.Timeout);
             }
 
-            _replayedKeys.Add(key);
+            _replayedKeys = _replayedKeys.Add(key);
             var replaying = store.Replays.RunAsync(type, id, _replays.GetValueOrDefault(key, Replay.None));
             var replay = await replaying.WaitAsync(cancellationToken).ConfigureAwait(false);
             _replays = _replays.SetItem(key, replay);
@@ -172,35 +169,48 @@ internal sealed class TransactionCall<T>(
     /// <summary>Sends a commit. If it has a conflict, chooses the locks of the next run and returns false.</summary>
     private async Task<bool> CommitAsync(Commit commit, QueuedRun? queued)
     {
-        var writtenRecords = commit.Records.Where(commit.Writes.ContainsKey);
-        commit.FreeLocks.AddRange(_plan.Named.Concat(writtenRecords.Select(RecordType.LockOf)));
+        commit.FreeLocks.AddRange(_plan.Named);
+        foreach (var key in commit.Records)
+        {
+            if (commit.Writes.ContainsKey(key))
+            {
+                commit.FreeLocks.Add(RecordType.LockOf(key));
+            }
+        }
 
         // A conflict on these keys may only mean that an earlier commit of the round has failed. More locks would not help.
-        var inherited = queued is null ? [] : commit.Reads.Keys.Where(queued.Round!.HasWritten).ToList();
+        string[] inherited = queued is null ? [] : [.. commit.Reads.Keys.Where(queued.Round!.HasWritten)];
         var committing = queued?.CommitAsync(commit) ?? store.Queue.CommitWithoutLocksAsync(commit);
         if (kind == CommitKind.Final)
         {
             work?.SentCommit = committing;
         }
 
-        var outcome = await committing.Observed().WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (outcome.LostLease is { } lost && options.Leases.Contains(lost))
+        var outcome = await committing.ObservedWaitAsync(cancellationToken).ConfigureAwait(false);
+        if (outcome.IsApplied)
         {
-            throw lost.ReportFenceRejection();
+            return true;
         }
 
-        work?.ThrowIfFenced(outcome);
-        if (outcome.ExpiringKey is { } expiring)
+        _plan = _plan.Next(commit, [.. ConflictsOf(outcome).Except(inherited)]);
+        return false;
+    }
+
+    /// <summary>Returns the keys and locks that have made a commit fail. Throws if another run would not help.</summary>
+    private IReadOnlyList<string> ConflictsOf(CommitOutcome outcome)
+    {
+        if (outcome is CommitOutcome.Conflict fenced)
         {
-            throw RecordWrite.CreateExpiryException(expiring);
+            work?.ThrowIfFenced(fenced);
         }
 
-        if (!outcome.IsApplied)
+        return outcome switch
         {
-            _plan = _plan.Next(commit, [.. outcome.Conflicts.Except(inherited)]);
-        }
-
-        return outcome.IsApplied;
+            CommitOutcome.Conflict conflict => conflict.Names,
+            CommitOutcome.LostLease { Lease: var lost } when options.Leases.Contains(lost) => throw lost.ReportFenceRejection(),
+            CommitOutcome.ExpiringKey expiring => throw RecordWrite.CreateExpiryException(expiring.Key),
+            CommitOutcome.LostLease or CommitOutcome.Success => [],
+        };
     }
 
     /// <summary>Runs the function, and returns its exception if it throws one.</summary>
@@ -210,23 +220,31 @@ internal sealed class TransactionCall<T>(
     private async Task<ExceptionDispatchInfo?> RunFunctionAsync(Transaction transaction)
     {
         UseLocks(transaction);
-        var error = await TryAsync(CollectChangesAsync).ConfigureAwait(false);
+        ExceptionDispatchInfo? error = null;
+        try
+        {
+            _result = await transaction.CallAsync(function, transaction).ConfigureAwait(false);
+            await CompleteAsync(transaction).ConfigureAwait(false);
+        }
+        catch (Exception e) when (TransactionFunction.MayDependOnReads(e))
+        {
+            error = ExceptionDispatchInfo.Capture(e);
+            transaction.DiscardChanges();
+        }
 
         // An exception also reveals what the function has read, so it needs the fences too.
-        var fenceError = await TryAsync(FenceAsync).ConfigureAwait(false);
-        transaction.Close();
-        return fenceError ?? error;
-
-        async Task<ExceptionDispatchInfo?> TryAsync(Func<Transaction, Task> step)
+        try
         {
-            var failure = await TransactionFunction.TryRunAsync(() => step(transaction)).ConfigureAwait(false);
-            if (failure is not null)
-            {
-                transaction.DiscardChanges();
-            }
-
-            return failure;
+            await FenceAsync(transaction).ConfigureAwait(false);
         }
+        catch (Exception e) when (TransactionFunction.MayDependOnReads(e))
+        {
+            error = ExceptionDispatchInfo.Capture(e);
+            transaction.DiscardChanges();
+        }
+
+        transaction.Close();
+        return error;
     }
 
     private void UseLocks(Transaction transaction)
@@ -246,10 +264,9 @@ internal sealed class TransactionCall<T>(
         }
     }
 
-    /// <summary>Calls the function, and adds the checks and writes of the library.</summary>
-    private async Task CollectChangesAsync(Transaction transaction)
+    /// <summary>Adds the checks and writes of the library.</summary>
+    private async Task CompleteAsync(Transaction transaction)
     {
-        _result = await transaction.CallAsync(() => function(transaction)).ConfigureAwait(false);
         await transaction.CompleteAsync().ConfigureAwait(false);
         var commit = transaction.Commit;
         if (commit.HasChanges)

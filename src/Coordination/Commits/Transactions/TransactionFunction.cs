@@ -38,11 +38,14 @@ internal static class TransactionFunction
             await function().ConfigureAwait(false);
             return null;
         }
-        catch (Exception e) when (!RedisFailure.IsOutage(e) && e is not ProjectionNotReadyException)
+        catch (Exception e) when (MayDependOnReads(e))
         {
             return ExceptionDispatchInfo.Capture(e);
         }
     }
+
+    /// <summary>Returns true if an exception counts only when the commit finds the values unchanged that the function has read.</summary>
+    public static bool MayDependOnReads(Exception failure) => !RedisFailure.IsOutage(failure) && failure is not ProjectionNotReadyException;
 
     public static void Validate<T>(Func<IRedisTransaction, Task<T>> transaction)
     {

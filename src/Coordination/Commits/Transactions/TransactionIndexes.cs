@@ -8,6 +8,9 @@ internal sealed class TransactionIndexes(Transaction tx)
     // The unique values that records take. They are checked last, so that two records can swap their values.
     private readonly List<(RecordWrite Write, Placement Place)> _claims = [];
 
+    // The scores with which the records that the function has read are stored. Use it under the transaction's lock.
+    private Dictionary<(string Key, string Index), double>? _storedScores;
+
     private string Partition => tx.Commit.Partition;
 
     /// <summary>Returns the id and the record that have a value in a unique index; null if there is none.</summary>
@@ -68,6 +71,30 @@ internal sealed class TransactionIndexes(Transaction tx)
         return new TypeCatalog(type, stored);
     }
 
+    /// <summary>Remembers the scores of a record before the function can change its object, so that a write sends only new ones.</summary>
+    public void NoteScores(RecordType type, string key, StoredRecord stored, object record)
+    {
+        // Other code may have stored other scores. A replayed state may also differ from the stored one.
+        if (!type.IsCurrent(stored) || type.Options.Fold is not null)
+        {
+            return;
+        }
+
+        foreach (var index in type.Indexes)
+        {
+            if (index.TryScore(record) is not { } score)
+            {
+                continue;
+            }
+
+            lock (tx.Lock)
+            {
+                _storedScores ??= [];
+                _storedScores[(key, index.Name)] = score;
+            }
+        }
+    }
+
     /// <summary>Changes the index entries of a record, and returns the metadata to store with it.</summary>
     public async ValueTask<Memberships> UpdateAsync(RecordWrite write, StoredRecord? earlier)
     {
@@ -86,9 +113,9 @@ internal sealed class TransactionIndexes(Transaction tx)
         }
 
         var before = Memberships.Of(earlier);
-        var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
+        var lists = await UpdateListsAsync(write, before).ConfigureAwait(false);
         var expiresAt = await ExpiryOfAsync(write, earlier, before).ConfigureAwait(false);
-        var after = new Memberships(lists, expiresAt, write.HistoryVersion);
+        var after = Memberships.Create(lists, expiresAt, write.HistoryVersion);
         if (before.SweepNoteOf(write.Id) is { } oldNote)
         {
             tx.Index(type.SweepKeyOf(Partition), oldNote, score: null);
@@ -135,7 +162,7 @@ internal sealed class TransactionIndexes(Transaction tx)
 
         // The record with this value may have expired, and another record may have its id by now.
         var holder = await tx.Records.ReadAsync(type, id).ConfigureAwait(false);
-        return Memberships.Of(holder).Lists.Contains(list) ? id : null;
+        return Memberships.Of(holder).Contains(list) ? id : null;
     }
 
     public void RemoveEntry(RecordType type, string id, string list)
@@ -229,26 +256,29 @@ internal sealed class TransactionIndexes(Transaction tx)
     }
 
     /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
-    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, string[] earlierLists)
+    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, Memberships before)
     {
         var type = write.Type;
         var places = await FindPlacesAsync(write).ConfigureAwait(false);
-        if (places.Exists(place => !earlierLists.Contains(place.List)))
+        if (!AreAllIn(places, before))
         {
             // Older code must not fill a removed index again.
             var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);
-            places = places.FindAll(place => !catalog.IsRemoved(place.Index.Name));
+            places = WithoutRemoved(places, catalog);
         }
 
-        string[] lists = [.. places.Select(place => place.List)];
-        foreach (var list in earlierLists.Except(lists))
+        string[] lists = [.. places.Select(static place => place.List)];
+        foreach (var list in before.Lists)
         {
-            RemoveEntry(type, write.Id, list);
+            if (!lists.Contains(list))
+            {
+                RemoveEntry(type, write.Id, list);
+            }
         }
 
         foreach (var place in places)
         {
-            if (place.Index.OrderOf is null && earlierLists.Contains(place.List))
+            if (before.Contains(place.List) && KeepsScore(write, place))
             {
                 continue;
             }
@@ -267,6 +297,24 @@ internal sealed class TransactionIndexes(Transaction tx)
         return lists;
     }
 
+    private static bool AreAllIn(List<Placement> places, Memberships lists) => places.TrueForAll(place => lists.Contains(place.List));
+
+    private static List<Placement> WithoutRemoved(List<Placement> places, TypeCatalog catalog)
+        => places.FindAll(place => !catalog.IsRemoved(place.Index.Name));
+
+    private bool KeepsScore(RecordWrite write, Placement place)
+    {
+        if (place.Index.OrderOf is null)
+        {
+            return true;
+        }
+
+        lock (tx.Lock)
+        {
+            return _storedScores?.TryGetValue((write.Key, place.Index.Name), out var stored) == true && stored == place.Score;
+        }
+    }
+
     private async ValueTask<long?> ExpiryOfAsync(RecordWrite write, StoredRecord? earlier, Memberships before)
     {
         if (write.Type.Options.Indexes.Count == 0)
@@ -277,7 +325,7 @@ internal sealed class TransactionIndexes(Transaction tx)
         var timeToLive = write.TimeToLive;
         if (timeToLive is null && earlier is not null)
         {
-            if (before.Lists.Length > 0 || write.Type.IsCurrent(earlier))
+            if (before.HasLists || write.Type.IsCurrent(earlier))
             {
                 return before.ExpiresAt;
             }

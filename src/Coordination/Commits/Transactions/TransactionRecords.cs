@@ -9,8 +9,8 @@ internal sealed class TransactionRecords(Transaction tx)
     private const int MaxReplayedEvents = 100;
 
     // The keys of the records that the function has read without their unknown properties.
-    private readonly HashSet<string> _partlyRead = [];
-    private readonly HashSet<(RecordType Type, string Id)> _longHistories = [];
+    private HashSet<string>? _partlyRead;
+    private HashSet<(RecordType Type, string Id)>? _longHistories;
 
     /// <summary>Gets the last change of each record, by key. Use it under the transaction's lock.</summary>
     public Dictionary<string, RecordWrite> Writes { get; } = [];
@@ -25,8 +25,29 @@ internal sealed class TransactionRecords(Transaction tx)
         var key = type.KeyOf(id);
         tx.Input.AddRead(key);
         var own = FindWrite(key);
-        var record = own is null ? await GetStoredAsync<T>(type, id, key).ConfigureAwait(false) : type.Read<T>(key, own.Record);
-        if (isWatched && record is not null)
+        if (own is null && type.IsProjection)
+        {
+            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
+        }
+
+        var stored = own is null ? await ReadKeyAsync(type, key).ConfigureAwait(false) : own.Record;
+        if (own is null && type.NeedsReplay(stored))
+        {
+            stored = await ReadStateAsync(type, id).ConfigureAwait(false);
+        }
+
+        var record = type.Read<T>(key, stored);
+        if (record is null)
+        {
+            return null;
+        }
+
+        if (own is null)
+        {
+            NoteRead(type, key, stored!, record);
+        }
+
+        if (isWatched)
         {
             tx.Watched.Add(record, type, key, own);
         }
@@ -35,25 +56,7 @@ internal sealed class TransactionRecords(Transaction tx)
     }
 
     /// <summary>Returns a record as it was stored before this transaction; null if there was none.</summary>
-    public async ValueTask<StoredRecord?> ReadAsync(RecordType type, string id)
-    {
-        var key = type.KeyOf(id);
-        lock (tx.Lock)
-        {
-            tx.Use(key);
-            tx.Commit.Records.Add(key);
-        }
-
-        if (UnitOfWork.Current?.TakeRememberedRead(tx.Store.Storage, key) is { } remembered)
-        {
-            tx.Assume(key, remembered);
-        }
-
-        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
-        tx.Input.AddReadBytes(key, stored.Value?.Length ?? 0);
-        await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
-        return StoredRecord.Parse(key, stored.Value);
-    }
+    public ValueTask<StoredRecord?> ReadAsync(RecordType type, string id) => ReadKeyAsync(type, type.KeyOf(id));
 
     /// <summary>Returns a stored record, after replaying its history if other folds have computed it.</summary>
     /// <exception cref="InvalidDataException">This code cannot read or apply an event.</exception>
@@ -101,7 +104,7 @@ internal sealed class TransactionRecords(Transaction tx)
     {
         lock (tx.Lock)
         {
-            return [.. _longHistories];
+            return _longHistories is null ? [] : [.. _longHistories];
         }
     }
 
@@ -193,7 +196,8 @@ internal sealed class TransactionRecords(Transaction tx)
             }
             else
             {
-                Write(new RecordWrite(type, id, type.Serialize(next)) { HistoryVersion = version, IsInput = true });
+                var json = type.Schema.SerializeChecked(next, out var restored);
+                Write(new RecordWrite(type, id, json) { Restored = restored, HistoryVersion = version, IsInput = true });
             }
 
             return version;
@@ -244,7 +248,7 @@ internal sealed class TransactionRecords(Transaction tx)
         foreach (var write in writes)
         {
             await tx.Store.Storage.EnsureAsync(write.Type.Layout, store: true).ConfigureAwait(false);
-            var earlier = await ReadAsync(write.Type, write.Id).ConfigureAwait(false);
+            var earlier = await ReadKeyAsync(write.Type, write.Key).ConfigureAwait(false);
             var memberships = await tx.Indexes.UpdateAsync(write, earlier).ConfigureAwait(false);
             if (write.IsInput)
             {
@@ -254,10 +258,10 @@ internal sealed class TransactionRecords(Transaction tx)
 
             await histories.CompleteAsync(write, Memberships.Of(earlier).Version).ConfigureAwait(false);
 
-            var value = write.Type.Encode(write, earlier, memberships.ToString());
+            var value = write.Type.Encode(write, earlier, memberships.Text);
             var timeToLive = write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive;
             tx.Write(write.Key, value, timeToLive, keepsTimeToLive: write.TimeToLive is null);
-            if (write is { RequiresNoExpiry: true, TimeToLive: null } && earlier is not null)
+            if (write is { RequiresNoExpiry: true, TimeToLive: null } && write.Type.MayExpire(earlier))
             {
                 tx.Commit.KeysWithoutExpiry.Add(write.Key);
             }
@@ -294,25 +298,36 @@ internal sealed class TransactionRecords(Transaction tx)
         return current;
     }
 
-    private async Task<T?> GetStoredAsync<T>(RecordType type, string id, string key)
-        where T : class
+    private async ValueTask<StoredRecord?> ReadKeyAsync(RecordType type, string key)
     {
-        if (type.IsProjection)
+        lock (tx.Lock)
         {
-            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
+            tx.Use(key);
+            tx.Commit.Records.Add(key);
         }
 
-        var stored = await ReadStateAsync(type, id).ConfigureAwait(false);
-        var record = type.Read<T>(key, stored);
-        if (stored is not null && type.HasUnknownProperties(stored))
+        if (UnitOfWork.Current?.TakeRememberedRead(tx.Store.Storage, key) is { } remembered)
+        {
+            tx.Assume(key, remembered);
+        }
+
+        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
+        tx.Input.AddReadBytes(key, stored.Value?.Length ?? 0);
+        await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
+        return StoredRecord.Parse(key, stored.Value);
+    }
+
+    private void NoteRead(RecordType type, string key, StoredRecord stored, object record)
+    {
+        tx.Indexes.NoteScores(type, key, stored, record);
+        if (type.HasUnknownProperties(stored))
         {
             lock (tx.Lock)
             {
+                _partlyRead ??= [];
                 _partlyRead.Add(key);
             }
         }
-
-        return record;
     }
 
     private async Task<object?> ReplayAsync(RecordType type, string id, StoredRecord stored)
@@ -334,6 +349,7 @@ internal sealed class TransactionRecords(Transaction tx)
 
         lock (tx.Lock)
         {
+            _longHistories ??= [];
             _longHistories.Add((type, id));
         }
 
@@ -368,7 +384,7 @@ internal sealed class TransactionRecords(Transaction tx)
     /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>
     private void ThrowIfMoved(RecordWrite write, RecordWrite[] writes)
     {
-        if (write.Json is not null || !_partlyRead.Contains(write.Key))
+        if (write.Json is not null || _partlyRead?.Contains(write.Key) != true)
         {
             return;
         }

@@ -80,15 +80,15 @@ internal class UnitOfWork(string remedy)
         }
 
         // Otherwise, an instance that has lost its event could commit it after a later one.
-        if (Fence is { } fence && HashTag.Of(fence.Field.Key) == commit.Partition)
+        if (Fence is { } fence && HashTag.Has(fence.Field.Key, commit.Partition))
         {
             commit.Reads[fence.Field.Address] = fence.Version;
         }
     }
 
-    public void ThrowIfFenced(CommitOutcome outcome)
+    public void ThrowIfFenced(CommitOutcome.Conflict conflict)
     {
-        if (Fence is { } fence && outcome.Conflicts.Contains(fence.Field.Address))
+        if (Fence is { } fence && conflict.Names.Contains(fence.Field.Address))
         {
             throw new LeaseLostException(fence.Field.Key);
         }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
@@ -46,28 +45,18 @@ internal static class CommandRunner
         Func<IDatabase, Task<T>> command,
         bool repeatable,
         CancellationToken cancellationToken = default)
-    {
-        return primary.TraceAsync(script: null, RunInProfileAsync).AsTask();
+        => primary.RunCommandAsync(key, command, repeatable, cancellationToken).AsTask();
 
-        async ValueTask<T> RunInProfileAsync(Activity? span)
-        {
-            var profile = span is null ? null : CommandTracing.BeginProfile(primary);
-            try
-            {
-                return await primary.RetryAsync(
-                    (target, _) => target.SendAsync(command, cancellationToken),
-                    script: null,
-                    key,
-                    repeatable,
-                    isGuarded: false,
-                    primary.RetryTimeout,
-                    cancellationToken).ConfigureAwait(false);
-            }
-            finally
-            {
-                span?.SetCommands(profile!.FinishProfiling().Select(profiled => profiled.Command));
-            }
-        }
+    /// <inheritdoc cref="RedisDeployment.RunAsync"/>
+    public static ValueTask<T> RunCommandAsync<T>(
+        this RedisPrimary primary,
+        RedisKey? key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken)
+    {
+        var call = new Call<T>(key, repeatable, primary.RetryTimeout, (target, _) => target.SendAsync(command, cancellationToken));
+        return CommandSpan.IsWanted ? primary.RunInProfileAsync(call, cancellationToken) : primary.RetryAsync(call, cancellationToken);
     }
 
     /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span, and optionally as a durable write.</summary>
@@ -86,47 +75,46 @@ internal static class CommandRunner
         try
         {
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
-            var isGuarded = !script.IsForAnyRegion;
-            var timeout = durable?.RetryTimeout ?? primary.RetryTimeout;
-            return await primary.RetryAsync(AttemptAsync, guarded, keys[0], script.Repeatable, isGuarded, timeout, cancellationToken)
-                .ConfigureAwait(false);
+            var call = new Call<RedisResult>(keys[0], script.Repeatable, durable?.RetryTimeout ?? primary.RetryTimeout, AttemptAsync)
+            {
+                Script = guarded,
+                IsGuarded = !script.IsForAnyRegion,
+            };
+            return await primary.RetryAsync(call, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
         {
             throw explained;
         }
 
-        ValueTask<RedisResult> AttemptAsync(RedisPrimary target, ScriptLoad? load)
+        Task<RedisResult> AttemptAsync(RedisPrimary target, ScriptLoad? load)
         {
             Func<IDatabase, Task<RedisResult>> sendAsync = load is not null
                 ? database => load.EndWithAsync(guarded.SendTextAsync(database, keys, arguments, flags))
                 : database => guarded.SendHashAsync(database, keys, arguments, flags);
-            return durable is null ? target.SendAsync(sendAsync, cancellationToken) : new(durable.AttemptAsync(target, sendAsync));
+            return durable is null ? target.SendAsync(sendAsync, cancellationToken) : durable.AttemptAsync(target, sendAsync);
         }
     }
 
+    private static ValueTask<T> RunInProfileAsync<T>(this RedisPrimary primary, Call<T> call, CancellationToken cancellationToken)
+    {
+        return primary.TraceAsync(script: null, async span =>
+        {
+            var profile = span is null ? null : CommandTracing.BeginProfile(primary);
+            try
+            {
+                return await primary.RetryAsync(call, cancellationToken).ConfigureAwait(false);
+            }
+            finally
+            {
+                span?.SetCommands(profile!.FinishProfiling().Select(profiled => profiled.Command));
+            }
+        });
+    }
+
     /// <summary>Sends a script or command until a primary accepts it, or until the timeout has expired.</summary>
-    /// <param name="primary">The primary.</param>
-    /// <param name="attemptAsync">
-    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is null unless
-    /// this caller must send the text of the script.
-    /// </param>
-    /// <param name="script">The script; null for a command.</param>
-    /// <param name="key">The key that determines the shard of each attempt; null to stay on this shard.</param>
-    /// <param name="repeatable">true to retry also after a lost reply.</param>
-    /// <param name="isGuarded">true if the result counts only while this region is active.</param>
-    /// <param name="timeout">The time for which failed attempts are retried.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private static async ValueTask<T> RetryAsync<T>(
-        this RedisPrimary primary,
-        Func<RedisPrimary, ScriptLoad?, ValueTask<T>> attemptAsync,
-        RedisScript? script,
-        RedisKey? key,
-        bool repeatable,
-        bool isGuarded,
-        TimeSpan timeout,
-        CancellationToken cancellationToken)
+    private static async ValueTask<T> RetryAsync<T>(this RedisPrimary primary, Call<T> call, CancellationToken cancellationToken)
     {
         var start = primary.Clock.GetTimestamp();
         var guard = primary.Guard;
@@ -136,15 +124,15 @@ internal static class CommandRunner
         try
         {
             await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-            if (key is not null && !primary.Admission.IsGranted)
+            if (call.Key is not null && !primary.Admission.IsGranted)
             {
-                var remaining = Math.Max(0, (timeout - primary.Clock.GetElapsedTime(start)).Ticks);
+                var remaining = Math.Max(0, (call.Timeout - primary.Clock.GetElapsedTime(start)).Ticks);
                 await primary.Admission.WaitAsync(TimeSpan.FromTicks(remaining), cancellationToken).ConfigureAwait(false);
             }
 
             // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
             var epoch = -1L;
-            if (guard is not null && (isGuarded || primary.Route is { Primary: null }))
+            if (guard is not null && (call.IsGuarded || primary.Route is { Primary: null }))
             {
                 epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -154,24 +142,28 @@ internal static class CommandRunner
                 cancellationToken.ThrowIfCancellationRequested();
 
                 // The key may have moved to another shard, or the deployment may have turned out to be a cluster.
-                var target = primary.OwnerOf(key);
+                var target = primary.OwnerOf(call.Key);
                 var endedLoads = target.ScriptLoads.EndedCount;
                 try
                 {
-                    var result = await attemptAsync(target, load).ConfigureAwait(false);
+                    var result = await call.AttemptAsync(target, load).ConfigureAwait(false);
                     target.Route?.Observer.OnCommandSucceeded(start);
-                    if (guard is not null && isGuarded)
+                    if (guard is not null && call.IsGuarded)
                     {
                         await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
                     }
 
                     return result;
                 }
+                catch (ObjectDisposedException e) when (e.ObjectName == target.Connection.ToString())
+                {
+                    throw new ObjectDisposedException(nameof(RedisDeployment));
+                }
                 catch (Exception e) when (guard?.Translate(e) is { } refused)
                 {
                     throw refused;
                 }
-                catch (Exception e) when (load is null && script is not null && RedisScript.IsUnknown(e))
+                catch (Exception e) when (load is null && call.Script is { } script && RedisScript.IsUnknown(e))
                 {
                     load = await target.ScriptLoads.BeginOrWaitAsync(script, endedLoads, waitsForLoad, primary.Clock, cancellationToken)
                         .ConfigureAwait(false);
@@ -183,7 +175,7 @@ internal static class CommandRunner
                     load = null;
                     waitsForLoad = 0;
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
-                    await target.WaitForRetryAsync(e, repeatable, start, timeout, cancellationToken).ConfigureAwait(false);
+                    await target.WaitForRetryAsync(e, call.IsRepeatable, start, call.Timeout, cancellationToken).ConfigureAwait(false);
                     if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
                     {
                         // Another region may have become active in the meantime.
@@ -208,29 +200,24 @@ internal static class CommandRunner
         }
     }
 
-    /// <summary>
-    /// Sends a command on the shared connection. If a planned switchover is in progress, waits until it has finished.
-    /// </summary>
+    /// <summary>Sends a command on the shared connection. During a planned switchover, first waits until it has finished.</summary>
+    /// <remarks>A cancellation only ends the wait. The command has already been sent, and may still be applied.</remarks>
     /// <exception cref="RedisUnavailableException">This instance has not been able to connect to Redis yet.</exception>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private static async ValueTask<T> SendAsync<T>(
-        this RedisPrimary primary, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+    private static Task<T> SendAsync<T>(this RedisPrimary primary, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
     {
         if (primary.Route?.Gate is { } gate)
         {
-            await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+            return SendAfterAsync(gate, primary, command, cancellationToken);
         }
 
-        var database = primary.GetDatabase();
-        try
-        {
-            // A cancellation only ends the wait. The command has already been sent and may still be applied.
-            return await command(database).WaitAsync(cancellationToken).ConfigureAwait(false);
-        }
-        catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
-        {
-            throw new ObjectDisposedException(nameof(RedisDeployment));
-        }
+        return command(primary.GetDatabase()).WaitAsync(cancellationToken);
+    }
+
+    private static async Task<T> SendAfterAsync<T>(
+        Task gate, RedisPrimary primary, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+    {
+        await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return await command(primary.GetDatabase()).WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     private static IDatabase GetDatabase(this RedisPrimary primary)
@@ -286,5 +273,26 @@ internal static class CommandRunner
         }
 
         await Task.Delay(s_retryInterval, primary.Clock, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>A script or a command that may be retried.</summary>
+    /// <param name="Key">The key that determines the shard of each attempt; null to stay on one shard.</param>
+    /// <param name="IsRepeatable">true to retry also after a lost reply.</param>
+    /// <param name="Timeout">The time for which failed attempts are retried.</param>
+    /// <param name="AttemptAsync">
+    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is null unless
+    /// this caller must send the text of the script.
+    /// </param>
+    private readonly record struct Call<T>(
+        RedisKey? Key,
+        bool IsRepeatable,
+        TimeSpan Timeout,
+        Func<RedisPrimary, ScriptLoad?, Task<T>> AttemptAsync)
+    {
+        /// <summary>Gets the script; null for a command.</summary>
+        public RedisScript? Script { get; init; }
+
+        /// <summary>Gets a value indicating whether the result counts only while this region is active.</summary>
+        public bool IsGuarded { get; init; }
     }
 }

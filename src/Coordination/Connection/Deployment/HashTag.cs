@@ -39,6 +39,13 @@ internal static class HashTag
         return OfSlot(KeySlot.Of((RedisKey)key));
     }
 
+    /// <summary>Returns true if <see cref="Of"/> returns this tag for a key.</summary>
+    public static bool Has(string key, string tag)
+    {
+        var open = IndexIn(key);
+        return open >= 0 ? key.AsSpan(open).StartsWith(tag, StringComparison.Ordinal) : Of(key) == tag;
+    }
+
     /// <summary>Returns a name that has a hash tag unchanged. Puts any other name into the default partition.</summary>
     public static string OrDefault(string name)
     {

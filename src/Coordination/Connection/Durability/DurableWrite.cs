@@ -33,7 +33,9 @@ internal sealed class DurableWrite(
                 NeedsFsync = durability == Durability.Fsync,
                 IsUnchanged = isUnchanged,
             };
-            var (reply, acknowledgement) = await wait.RunAsync(attempt, cancellationToken).ConfigureAwait(false);
+            using var cancellation = attempt.CancelOn(cancellationToken);
+            wait.Add(attempt);
+            var (reply, acknowledgement) = await attempt.Outcome.Task.ConfigureAwait(false);
             if (attempt.HasWrittenNothing)
             {
                 return reply;
@@ -72,7 +74,9 @@ internal sealed class DurableWrite(
         try
         {
             var attempt = new WriteAttempt(CheckNodeAsync, writer.Deployment.Clock.GetTimestamp()) { IsInherited = true };
-            var outcome = await wait.RunAsync(attempt, cancellationToken).ConfigureAwait(false);
+            using var cancellation = attempt.CancelOn(cancellationToken);
+            wait.Add(attempt);
+            var outcome = await attempt.Outcome.Task.ConfigureAwait(false);
             return outcome.Acknowledgement;
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)

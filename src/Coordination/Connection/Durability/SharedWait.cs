@@ -53,15 +53,8 @@ internal sealed class SharedWait : IAsyncDisposable
             stopped));
     }
 
-    /// <summary>Returns the reply to a write, and the result of the wait after it. Throws if the write itself fails.</summary>
-    public async Task<(RedisResult Reply, Acknowledgement Acknowledgement)> RunAsync(
-        WriteAttempt attempt,
-        CancellationToken cancellationToken)
-    {
-        using var registration = cancellationToken.Register(() => attempt.Outcome.TrySetCanceled(cancellationToken));
-        _batcher.Add(_primary, attempt);
-        return await attempt.Outcome.Task.ConfigureAwait(false);
-    }
+    /// <summary>Queues a write. Its <see cref="WriteAttempt.Outcome"/> completes after the wait.</summary>
+    public void Add(WriteAttempt attempt) => _batcher.Add(_primary, attempt);
 
     public async ValueTask DisposeAsync()
     {

@@ -43,6 +43,10 @@ internal sealed class WriteAttempt(Func<DedicatedConnection, Task<RedisResult>> 
         }
     }
 
+    /// <summary>Ends the caller's wait when a token is cancelled. An attempt that is still queued is then never sent.</summary>
+    public CancellationTokenRegistration CancelOn(CancellationToken cancellationToken)
+        => cancellationToken.UnsafeRegister(static (attempt, token) => ((WriteAttempt)attempt!).Outcome.TrySetCanceled(token), this);
+
     public void Fail(Exception failure) => Outcome.TrySetException(failure);
 
     /// <summary>Passes the result of the wait to the caller, unless the attempt has failed or was cancelled.</summary>

@@ -127,9 +127,13 @@ internal static class RedisFailure
         }
         catch (RedisOutcomeUnknownException e)
         {
-            throw e.InnerException as RedisUnavailableException ?? new RedisUnavailableException(e.InnerException!);
+            throw e.AsRead();
         }
     }
+
+    /// <inheritdoc cref="AsReadAsync"/>
+    public static RedisUnavailableException AsRead(this RedisOutcomeUnknownException lost)
+        => lost.InnerException as RedisUnavailableException ?? new RedisUnavailableException(lost.InnerException!);
 
     /// <summary>
     /// Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.

@@ -43,7 +43,8 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
     {
-        var activity = CoordinationDiagnostics.ActivitySource.StartSafely(SpanName(resource), ActivityKind.Client);
+        var source = CoordinationDiagnostics.ActivitySource;
+        var activity = source.HasListeners() ? source.StartSafely(SpanName(resource), ActivityKind.Client) : null;
         if (!_hasBegun)
         {
             // Create the counters with the value 0. Otherwise, a dashboard that shows rates would miss the first event.

@@ -237,41 +237,28 @@ internal sealed class LeaseQueue(LeaseScript script, TimeProvider clock, LeaseTe
         var retries = new Deadline(script.Deployment.Clock, RedisPrimary.DefaultRetryTimeout);
         while (true)
         {
+            waiter.BeginAttempt();
+            ThrowIfDisposed();
+
+            // Read the clock before sending the request, because Redis starts the TTL later.
+            var sentAt = clock.GetTimestamp();
+            var timeout = ReplyTimeoutOf(waiter, connection);
+            var attempt = script.RunAsync("acquire", waiter, enqueue);
+            waiter.Attempt = attempt;
             try
             {
-                return await RequestAsync(waiter, enqueue, connection, cancellationToken).ConfigureAwait(false);
+                var reply = await attempt.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(false);
+                ThrowIfDisposed();
+                return AcquireReply.Read(reply) with { SentAt = sentAt };
+            }
+            catch (TimeoutException e) when (e is not RedisTimeoutException)
+            {
+                throw new RedisOutcomeUnknownException(e);
             }
             catch (NotDurableException) when (!waiter.Deadline.HasPassed && !retries.HasPassed)
             {
                 // The primary has granted the lease to this owner, so the next request only renews it.
             }
-        }
-    }
-
-    /// <summary>Sends one request for the lease.</summary>
-    private async Task<AcquireReply> RequestAsync(
-        LeaseWaiter waiter,
-        bool enqueue,
-        IConnectionMultiplexer connection,
-        CancellationToken cancellationToken)
-    {
-        waiter.BeginAttempt();
-        ThrowIfDisposed();
-
-        // Read the clock before sending the request, because Redis starts the TTL later.
-        var sentAt = clock.GetTimestamp();
-        var timeout = ReplyTimeoutOf(waiter, connection);
-        var attempt = script.RunAsync("acquire", waiter, enqueue);
-        waiter.Attempt = attempt;
-        try
-        {
-            var reply = await attempt.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(false);
-            ThrowIfDisposed();
-            return AcquireReply.Read(reply) with { SentAt = sentAt };
-        }
-        catch (TimeoutException e) when (e is not RedisTimeoutException)
-        {
-            throw new RedisOutcomeUnknownException(e);
         }
     }
 

@@ -115,12 +115,24 @@ internal sealed class LeaseScript
             {
                 return await SendAsync(waiter.Keys, arguments, evenIfFull, level).ConfigureAwait(false);
             }
+            catch (NotDurableException e) when (IsRefusal(e.Result))
+            {
+                // The caller holds nothing that a failover could lose.
+                return e.Result;
+            }
             catch (RedisServerException e) when (guard is not null && guard.IsHandingOver(e) && !deadline.HasPassed)
             {
                 // A planned switchover between regions briefly blocks new leases.
                 await Task.Delay(s_regionRetryInterval).ConfigureAwait(false);
             }
         }
+    }
+
+    // A renewal replies with a number, and an acquisition with a list that begins with one.
+    private static bool IsRefusal(RedisResult reply)
+    {
+        var status = reply.Length > 0 ? reply[0] : reply;
+        return (int)status == 0;
     }
 
     private ValueTask<Durability> LevelOfAsync(string operation, LeaseWaiter waiter)

@@ -51,7 +51,13 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     public void Wake() => _woken.TrySetResult();
 
     /// <summary>Forgets earlier calls of <see cref="Wake"/>, because the attempt will see their cause.</summary>
-    public void BeginAttempt() => _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    public void BeginAttempt()
+    {
+        if (_woken.Task.IsCompleted)
+        {
+            _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        }
+    }
 
     /// <summary>Waits until the call is woken, or until the delay or the deadline has passed.</summary>
     /// <returns>true if the call should try again; false if it has timed out.</returns>

@@ -45,7 +45,7 @@ internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) :
     }
 
     public LeaseChannel ChannelOf(LeaseWaiter waiter)
-        => _channels.GetOrAdd(waiter.Owner[..32], id => new LeaseChannel(deployment, id, Wake, WakeAll, logger));
+        => _channels.GetOrAdd(waiter.Owner[..32], static (id, waiters) => waiters.CreateChannel(id), this);
 
     public void Add(LeaseWaiter waiter) => _waiters[waiter.Owner] = (waiter, new TaskCompletionSource());
 
@@ -65,6 +65,8 @@ internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) :
             await channel.DisposeAsync().ConfigureAwait(false);
         }
     }
+
+    private LeaseChannel CreateChannel(string id) => new(deployment, id, Wake, WakeAll, logger);
 
     private void Wake(string owner) => _waiters.GetValueOrDefault(owner).Waiter?.Wake();
 

@@ -12,24 +12,7 @@ internal sealed class LeaseWriter(DurableWriter writer, DefaultDurability defaul
         return level == Durability.Region ? Durability.Replica : level;
     }
 
-    /// <exception cref="NotDurableException">Too few replicas acknowledged that the lease was granted or renewed.</exception>
-    public async Task<RedisResult> SendAsync(RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability level)
-    {
-        try
-        {
-            return await writer.EvaluateAsync(script, keys, arguments, level, CancellationToken.None).ConfigureAwait(false);
-        }
-        catch (NotDurableException e) when (IsRefusal(e.Result))
-        {
-            // The caller holds nothing that a failover could lose.
-            return e.Result;
-        }
-    }
-
-    // A renewal replies with a number, and an acquisition with a list that begins with one.
-    private static bool IsRefusal(RedisResult reply)
-    {
-        var status = reply.Length > 0 ? reply[0] : reply;
-        return (int)status == 0;
-    }
+    /// <exception cref="NotDurableException">Too few replicas acknowledged the call.</exception>
+    public Task<RedisResult> SendAsync(RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability level)
+        => writer.EvaluateAsync(script, keys, arguments, level, CancellationToken.None);
 }

@@ -108,7 +108,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
     private static IEnumerable<MarkKey> MarksOf(RunReport report)
         => report.Decisions.Select(decision => decision.Mark).OfType<Mark>()
-            .Where(mark => mark.Partition == HashTag.Of(report.Run.Part.Key))
+            .Where(mark => HashTag.Has(report.Run.Part.Key, mark.Partition))
             .Select(mark => mark.Place);
 
     private static void WriteMarks(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)

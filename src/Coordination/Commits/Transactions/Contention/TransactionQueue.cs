@@ -19,7 +19,7 @@ internal sealed class TransactionQueue(IStorage storage)
     {
         // Redis cannot check this, because only the first waiter of this instance queues there.
         var busyLocks = commit.FreeLocks.FindAll(HasLine);
-        return busyLocks.Count > 0 ? Task.FromResult(new CommitOutcome(busyLocks)) : storage.CommitAsync(commit);
+        return busyLocks.Count > 0 ? Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict(busyLocks)) : storage.CommitAsync(commit);
     }
 
     /// <summary>Queues a transaction for the lock that it needs. The caller must later call <see cref="LeaveAsync"/>.</summary>

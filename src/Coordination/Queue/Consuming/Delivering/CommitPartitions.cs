@@ -22,7 +22,7 @@ internal sealed class CommitPartitions(RedisStore store, ConsumerGroupOptions op
     /// <exception cref="CommitPartitionChangedException">A different declaration is stored in Redis.</exception>
     public async Task CheckAsync(EventType type, EventContext context, bool isCommitting, CancellationToken cancellationToken)
     {
-        var layout = _layouts.GetOrAdd((context.Stream, type, context.Generation), CreateLayout);
+        var layout = _layouts.GetOrAdd((context.Stream, type, context.Generation), static (key, owner) => owner.CreateLayout(key), this);
         try
         {
             await store.Storage.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);

@@ -256,7 +256,7 @@ internal sealed class Delivery : UnitOfWork
         failure?.Throw();
         await _group.CommitPartitions.CheckAsync(Type!, Context, isCommitting: true, CancellationToken.None)
             .ConfigureAwait(false);
-        if (Mark.Partition != HashTag.Of(Context.Stream))
+        if (!HashTag.Has(Context.Stream, Mark.Partition))
         {
             // In another partition, Redis cannot check whether this instance has lost the event.
             Token.ThrowIfCancellationRequested();

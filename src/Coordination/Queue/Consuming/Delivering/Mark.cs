@@ -33,8 +33,9 @@ internal sealed record Mark(string Partition, string Group, string Hash)
     public static Mark Of(string partition, string stream, string? eventName, EventContext context)
     {
         var identity = $"{context.Generation}:{StreamKeys.Escape(eventName ?? "")}:{context.EventId}";
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(identity));
-        var shortHash = Base64Url.EncodeToString(hash.AsSpan(0, 16));
+        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
+        SHA256.HashData(Encoding.UTF8.GetBytes(identity), hash);
+        var shortHash = Base64Url.EncodeToString(hash[..16]);
         return new Mark(partition, $"{stream}:{StreamKeys.Escape(context.Group)}", shortHash);
     }
 
