@@ -4,6 +4,7 @@ using AspireRedis.Benchmarks;
 using AspireRedis.Benchmarks.Availability;
 using AspireRedis.Benchmarks.Growth;
 using AspireRedis.Benchmarks.Locks;
+using AspireRedis.Benchmarks.Operations;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Benchmarks.Outbox;
 using AspireRedis.Benchmarks.Projections;
@@ -15,9 +16,9 @@ using AspireRedis.Benchmarks.Transactions;
 var selection = new Selection(Option("--only") ?? "");
 ISuite[] suites =
 [
-    new AvailabilitySuite(), new BacklogSuite(), new FairnessSuite(), new GrowthSuite(selection), new LocksSuite(),
-    new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection), new RateLimitsSuite(),
-    new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
+    new AvailabilitySuite(), new BacklogSuite(), new CostsSuite(selection), new FairnessSuite(), new GrowthSuite(selection),
+    new LocksSuite(), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
+    new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
 ];
 
 if (args is [Worker.Verb, var of, .. var rest])

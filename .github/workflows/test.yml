@@ -71,8 +71,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [availability, backlog, fairness, growth, locks, migration, orders, outbox, projections, rate-limits, sagas,
-          schedules, streams, transactions]
+        suite: [availability, backlog, costs, fairness, growth, locks, migration, orders, outbox, projections, rate-limits,
+          sagas, schedules, streams, transactions]
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
