@@ -112,8 +112,7 @@ public sealed class ContainerTests
             {
                 await redis.Runtime.PrepareAsync(redis, bound.Token);
                 var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => KeptData.RequireSafeStartAsync(redis, bound.Token));
-                using var command = Process.Start("sh", ["-c", refusal.Message.Split('\n')[^1]]);
-                await command.WaitForExitAsync(bound.Token);
+                await Process.RunAsync("sh", ["-c", refusal.Message.Split('\n')[^1]], cancellationToken: bound.Token);
                 await using var connection = await StartAsync(app, redis, bound.Token);
                 Assert.Equal("value", await connection.GetDatabase().StringGetAsync("key"));
             }

@@ -43,8 +43,7 @@ public sealed class KeptDataTests
         Directory.Delete(Path.Combine(folder, "redis-1", "appendonlydir"), recursive: true);
 
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(PrepareAsync);
-        using var command = Process.Start("sh", ["-c", refusal.Message.Split('\n')[^1]]);
-        await command.WaitForExitAsync();
+        await Process.RunAsync("sh", ["-c", refusal.Message.Split('\n')[^1]]);
 
         await using var later = await LocalRedis.StartAsync(topology, folder);
         Assert.Equal("value", await later[topology.Primary].ExecuteAsync(default, "GET", "kept"));

@@ -15,17 +15,19 @@ public sealed class RunLockTests
 
         // This is the README's command, so the test also fails if Aspire hides the output of the AppHost.
         string[] run = ["run", "--project", "AppHost", "--no-build", "--no-launch-profile", "-c", BuiltProject.Configuration, "--"];
-        using var second = Process.Start(new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
+        var start = new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
             [.. run, "--no-dashboard", $"--Redis:Mode={RedisMode.ForModel}", $"--Run:Directory={directory.Path}"])
         {
             WorkingDirectory = Repository.Root,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
-        })!;
+        };
+        using var bound = new CancellationTokenSource(StartedAppHost.Bound);
 
-        var error = await second.StandardError.ReadToEndAsync().WaitAsync(StartedAppHost.Bound);
+        var second = await Process.RunAndCaptureTextAsync(start, bound.Token);
+
         Assert.Equal(
             $"AppHost: error: The shop is already running. To stop it, press Ctrl+C in its terminal or run 'kill {Environment.ProcessId}'.",
-            error.Trim());
+            second.StandardError.Trim());
     }
 }

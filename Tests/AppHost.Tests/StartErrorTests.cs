@@ -22,14 +22,11 @@ public sealed class StartErrorTests
         // The folder is empty, so the AppHost finds neither redis-server nor a container engine.
         start.Environment["PATH"] = empty.Path;
         start.Environment.Remove("REDIS_SERVER");
-        using var process = Process.Start(start)!;
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
-        var error = process.StandardError.ReadToEndAsync(bound.Token);
-        var output = process.StandardOutput.ReadToEndAsync(bound.Token);
-        await process.WaitForExitAsync(bound.Token);
+        var result = await Process.RunAndCaptureTextAsync(start, bound.Token);
 
-        Assert.Equal(1, process.ExitCode);
-        var line = Assert.Single((await output + await error).Split('\n', StringSplitOptions.RemoveEmptyEntries));
+        Assert.Equal(1, result.ExitStatus.ExitCode);
+        var line = Assert.Single((result.StandardOutput + result.StandardError).Split('\n', StringSplitOptions.RemoveEmptyEntries));
         Assert.StartsWith($"AppHost: error: {beginning}", line, StringComparison.Ordinal);
         Assert.EndsWith(ending, line, StringComparison.Ordinal);
     }

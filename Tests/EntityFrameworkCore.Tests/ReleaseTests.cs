@@ -1,6 +1,5 @@
 using AspireRedis.Hosting;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
@@ -13,8 +12,7 @@ public sealed class ReleaseTests() : SqlTestBase(TestDatabase.Sqlite())
     public async Task Row_whose_name_belongs_to_another_service_stays_as_failed_until_it_is_shared(bool isTimer)
     {
         await using var servers = await OwnServers.StartAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Orders" });
-        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        var builder = TestHost.CreateBuilder(servers.ConnectionString, "Orders");
         builder.Services.AddRedisCoordinationCore().NamedAfterHost();
         using var orders = builder.Build();
         await orders.Services.GetRequiredService<IRedisStore>()

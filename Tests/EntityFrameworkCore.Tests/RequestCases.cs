@@ -19,6 +19,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         }
 
         database.Dispose();
+        GC.SuppressFinalize(this);
     }
 
     [Fact]

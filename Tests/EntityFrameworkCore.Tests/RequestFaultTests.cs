@@ -34,7 +34,7 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
         if (losesRedis)
         {
             earlierEvents = await CountEventsAsync(servers, survivor);
-            await FlushAsync(servers);
+            await servers.Redis.FlushAsync();
         }
 
         var replies = await Task.WhenAll(SalesService.Steps.Select(step => RepeatAsync(survivor, step, step)));
@@ -95,7 +95,7 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
         {
             if (step == "committing")
             {
-                await FlushAsync(servers);
+                await servers.Redis.FlushAsync();
                 duplicate = RepeatAsync(second, "key", sku);
                 await Eventually.TrueAsync(IsBlockedAsync, "the duplicate waits for the row in the inbox");
             }
@@ -187,12 +187,6 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
         await Eventually.TrueAsync(async () => await service.ReadAsync(ledger => ledger.Outbox) is [], "the outbox is empty", s_bound);
         await using var redis = await ConnectionMultiplexer.ConnectAsync(await servers.Redis.DirectConnectionStringAsync());
         return await redis.GetDatabase().StreamLengthAsync("events:sold:{default}");
-    }
-
-    private static async Task FlushAsync(OwnServers servers)
-    {
-        await using var redis = await ConnectionMultiplexer.ConnectAsync($"{await servers.Redis.DirectConnectionStringAsync()},allowAdmin=true");
-        await redis.GetServers().Single().FlushAllDatabasesAsync();
     }
 
     [GeneratedRegex(@"http://\S+")]

@@ -33,12 +33,10 @@ public sealed class TenantTests(PostgresFixture postgres, RedisFixture redis)
 
         async Task<IHost> StartAsync()
         {
-            var builder = Host.CreateEmptyApplicationBuilder(null);
+            var builder = TestHost.CreateBuilder();
             Add(builder.Services, _connection);
             builder.Services.UseInMemoryRedis(memory);
-            var host = builder.Build();
-            await host.StartAsync();
-            return host;
+            return await TestHost.BuildAndStartAsync(builder);
         }
     }
 
@@ -80,7 +78,7 @@ public sealed class TenantTests(PostgresFixture postgres, RedisFixture redis)
     /// <summary>Fills the outbox from a host that never starts, so that the relay of another host publishes the events.</summary>
     private async Task RequestAllAsync()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         AddPublisher(builder.Services, _connection).Services.UseInMemoryRedis();
         using var host = builder.Build();
         await using var scope = host.Services.CreateAsyncScope();

@@ -25,6 +25,8 @@ public class ClusterFixture : ServerFixture, IRedisFixture
             .Select(node => Cluster[node])];
     }
 
+    public Task FlushAsync() => Cluster.FlushAsync();
+
     public override async Task StartAsync() => _cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(Options));
 
     public override async ValueTask DisposeAsync()
@@ -33,5 +35,6 @@ public class ClusterFixture : ServerFixture, IRedisFixture
         {
             await _cluster.DisposeAsync();
         }
+        GC.SuppressFinalize(this);
     }
 }

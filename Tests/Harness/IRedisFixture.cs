@@ -12,4 +12,7 @@ public interface IRedisFixture
     /// Returns the current replicas of the primary that serves a slot. Topologies other than Redis Cluster ignore the slot.
     /// </summary>
     Task<IReadOnlyList<RedisProcess>> ReplicasOfAsync(int slot);
+
+    /// <summary>Deletes all keys.</summary>
+    Task FlushAsync();
 }

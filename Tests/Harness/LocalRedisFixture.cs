@@ -19,6 +19,8 @@ public abstract class LocalRedisFixture(RedisTopologyOptions options) : ServerFi
         return [.. Redis.Topology.Servers.Where(node => node != primary).Select(node => Redis[node])];
     }
 
+    public Task FlushAsync() => Redis.FlushAsync();
+
     public override async Task StartAsync() => _redis = await LocalRedis.StartAsync(RedisTopology.Create(options));
 
     public override async ValueTask DisposeAsync()
@@ -27,5 +29,6 @@ public abstract class LocalRedisFixture(RedisTopologyOptions options) : ServerFi
         {
             await _redis.DisposeAsync();
         }
+        GC.SuppressFinalize(this);
     }
 }

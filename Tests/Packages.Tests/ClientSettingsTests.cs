@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -45,7 +46,7 @@ public sealed class ClientSettingsTests
 
     private static IHost Build(string setting, Action<RedisCoordinationSettings>? configure)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration[$"Redis:{setting}"] = "true";
         builder.AddRedisCoordination(configureSettings: configure);
         builder.Services.AddOpenTelemetry()

@@ -47,9 +47,10 @@ public sealed class ToolTests(PackedPackages packages)
 
     private async Task RunAsync(params string[] arguments)
     {
-        using var tool = Process.Start(new ProcessStartInfo(Path.Combine(_folder, "aspireredis"), arguments)
+        var start = new ProcessStartInfo(Path.Combine(_folder, "aspireredis"), arguments)
         {
             WorkingDirectory = _folder,
+            RedirectStandardOutput = true,
             RedirectStandardError = true,
             Environment =
             {
@@ -57,12 +58,10 @@ public sealed class ToolTests(PackedPackages packages)
                 ["DOTNET_ROOT"] = DotNet.Root,
                 ["REDISCLI_AUTH"] = Password,
             },
-        })!;
+        };
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-        await using var killing = bound.Token.Register(() => tool.Kill(entireProcessTree: true));
-        var errors = await tool.StandardError.ReadToEndAsync(bound.Token);
-        await tool.WaitForExitAsync(bound.Token);
-        Assert.True(tool.ExitCode == 0, errors);
-        Assert.DoesNotContain("AUTH failed", errors);
+        var result = await Process.RunAndCaptureTextAsync(start, bound.Token);
+        Assert.True(result.ExitStatus.ExitCode == 0, result.StandardError);
+        Assert.DoesNotContain("AUTH failed", result.StandardError);
     }
 }

@@ -217,11 +217,9 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
 
     private static async Task<IHost> StartTravelAsync(PageHost host, Action<SagaBuilder<Trip>> declare)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
-        builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
+        var builder = TestHost.CreateBuilder(host.ConnectionString, "travel");
         builder.AddRedisCoordination().NamedAfterHost().AddSaga(declare);
-        var travel = builder.Build();
-        await travel.StartAsync();
+        var travel = await TestHost.BuildAndStartAsync(builder);
         await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("trip-7", new Trip("Oslo", "swordfish")));
         return travel;
     }

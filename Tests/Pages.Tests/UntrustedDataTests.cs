@@ -47,14 +47,12 @@ public sealed class UntrustedDataTests
     public async Task Viewer_sees_the_type_of_each_exception_but_not_its_message()
     {
         await using var host = await StartAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
-        builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
+        var builder = TestHost.CreateBuilder(host.ConnectionString, "travel");
         builder.AddRedisCoordination().NamedAfterHost()
             .AddSaga<Trip>(trip => trip.Step<Failing>("hotel", step => step.MaxAttempts = 1))
             .AddRecurringJob<Failing>("audit", "0 0 29 2 *");
         builder.Services.AddHealthChecks().AddCheck("crm", () => throw new IOException(Secret));
-        using var travel = builder.Build();
-        await travel.StartAsync();
+        using var travel = await TestHost.BuildAndStartAsync(builder);
         await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Trip("Oslo")));
         await travel.Services.GetRequiredService<IRecurringJobs>().RunNowAsync("audit");
         host.Mailer.Failure = mail => mail.OrderId == "dead" ? new PermanentFailureException(Secret) : new IOException(Secret);

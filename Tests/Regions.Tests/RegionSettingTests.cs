@@ -1,6 +1,6 @@
+using AspireRedis.Harness;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Region;
-using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Regions.Tests;
 
@@ -73,7 +73,7 @@ public sealed class RegionSettingTests : IDisposable
     [Fact]
     public void Service_with_a_misspelled_region_name_does_not_start()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration["Regions:Nmae"] = "us";
 
         var error = Assert.Throws<InvalidOperationException>(builder.AddRedisRegion);

@@ -84,12 +84,11 @@ public sealed class TestScriptTests
         {
             WorkingDirectory = SourceTree.Root,
             RedirectStandardOutput = true,
+            RedirectStandardError = true,
             Environment = { ["TEST"] = testOutcome, ["RUN"] = runOutcome, ["ARGUMENTS"] = arguments },
         };
         using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        using var process = Process.Start(start)!;
-        var output = await process.StandardOutput.ReadToEndAsync(timeout.Token);
-        await process.WaitForExitAsync(timeout.Token);
-        return (process.ExitCode, output.TrimEnd().Split('\n'));
+        var result = await Process.RunAndCaptureTextAsync(start, timeout.Token);
+        return (result.ExitStatus.ExitCode, result.StandardOutput.TrimEnd().Split('\n'));
     }
 }

@@ -318,7 +318,7 @@ public abstract class ProductionLimitCases : TestHosts
     public async Task Lease_expires_after_its_host_is_disposed()
     {
         await StartAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
         using (var host = builder.Build())

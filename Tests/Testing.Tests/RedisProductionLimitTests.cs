@@ -1,19 +1,11 @@
-using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
-using StackExchange.Redis;
 
 namespace AspireRedis.Testing.Tests;
 
 public sealed class RedisProductionLimitTests(RedisFixture redis) : ProductionLimitCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -64,9 +64,8 @@ public sealed class UnsavedEventTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Logging.ClearProviders().AddProvider(_log);
+        var builder = TestHost.CreateWebBuilder();
+        builder.Logging.AddProvider(_log);
         builder.Services.AddDbContextFactory<Sales>(
             options => options.UseSqlite($"Data Source={Path.Combine(_directory.Path, "sales.db")};Pooling=false"));
         builder.AddRedisCoordination().AddOutboxAndInbox<Sales>("sales");

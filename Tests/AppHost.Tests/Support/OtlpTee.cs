@@ -1,9 +1,8 @@
 using System.Collections.Concurrent;
 using System.Text;
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Primitives;
 
 namespace AspireRedis.AppHost.Tests.Support;
@@ -27,9 +26,7 @@ internal sealed class OtlpTee : IAsyncDisposable
 
     public static async Task<OtlpTee> StartAsync()
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.WebHost.UseUrls("http://127.0.0.1:0");
+        var builder = TestHost.CreateWebBuilder();
         var app = builder.Build();
         var tee = new OtlpTee(app);
         app.MapPost("/v1/{signal}", tee.ReceiveAsync);

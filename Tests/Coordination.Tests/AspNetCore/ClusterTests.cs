@@ -29,8 +29,7 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
     [Fact]
     public async Task Regions_on_a_cluster_are_rejected_with_an_explanation()
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.Configuration["Regions:Name"] = "north";
         builder.AddRedisCoordination();
         await using var app = builder.Build();
@@ -40,9 +39,7 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
 
     private async Task<WebApplication> StartAsync()
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.AddRedisCoordination();
         var app = builder.Build();
         await app.StartAsync();

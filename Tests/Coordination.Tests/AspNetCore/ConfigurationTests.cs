@@ -24,7 +24,7 @@ public sealed class ConfigurationTests
     [Fact]
     public void Groups_with_the_same_name_in_two_deployments_have_their_own_options()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration["Consumer:other:mailers:BatchSize"] = "3";
         builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 1);
         builder.AddRedisCoordination("other").NamedAfterHost().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 2);
@@ -97,7 +97,7 @@ public sealed class ConfigurationTests
     [Fact]
     public void Section_of_a_deployment_overrides_the_common_settings_only_for_that_deployment()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration["Redis:StreamRetentionPeriod"] = "2.00:00:00";
         builder.Configuration["Redis:DurableWriter:Replicas"] = "2";
         builder.Configuration["Redis:redis:DurableWriter:AcknowledgeTimeout"] = "00:00:03";
@@ -130,7 +130,7 @@ public sealed class ConfigurationTests
     /// <summary>Starts and stops a host with two deployments, each of which has the group <c>mailers</c>.</summary>
     private static async Task StartWithAsync(string key, params string[] furtherGroups)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration[key] = "5";
         var first = builder.AddRedisCoordination().NamedAfterHost();
         foreach (var group in furtherGroups.Append("mailers"))
@@ -141,14 +141,13 @@ public sealed class ConfigurationTests
         builder.AddRedisCoordination("archive").NamedAfterHost().AddHandler<Numbered, Mailer>("mailers");
         builder.AddRedisRateLimits();
         builder.Services.UseInMemoryRedis();
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
         await host.StopAsync();
     }
 
     private static T Read<T>(string name, params IEnumerable<(string Key, string? Value)> configuration)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
         builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>(
             "mailers", group => (group.BatchSize, group.MaxDeliveries) = (7, 30));

@@ -161,7 +161,7 @@ public sealed class ConfiguredLimitTests(RedisFixture redis) : IClassFixture<Red
 
     private Task<WebApplication> StartWithCodeAsync<TKey>(Func<IRateLimiters, RateLimitPartition<TKey>> partition)
     {
-        var builder = WebApplication.CreateSlimBuilder();
+        var builder = TestHost.CreateWebBuilder();
         builder.Services.AddOptions<RateLimiterOptions>()
             .Configure<IRateLimiters>((options, limiters) => options.AddPolicy(Policy, (HttpContext _) => partition(limiters)));
         return StartAsync(builder, [Policy]);
@@ -170,7 +170,7 @@ public sealed class ConfiguredLimitTests(RedisFixture redis) : IClassFixture<Red
     private Task<WebApplication> StartAsync(
         KeyValuePair<string, string?>[] file, KeyValuePair<string, string?>[] variables, params string[] otherPolicies)
     {
-        var builder = WebApplication.CreateSlimBuilder();
+        var builder = TestHost.CreateWebBuilder();
         builder.Configuration.AddInMemoryCollection(file).AddInMemoryCollection(variables);
         return StartAsync(builder, [Policy, .. otherPolicies]);
     }

@@ -165,7 +165,7 @@ public sealed class ConnectionTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private static HostApplicationBuilder Builder(params IEnumerable<(string Key, string? Value)> configuration)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings { ApplicationName = "Client Tests" });
+        var builder = TestHost.CreateBuilder(name: "Client Tests");
         builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
         return builder;
     }

@@ -315,8 +315,7 @@ public sealed class OperatorPageTests
 
     private static async Task<IHost> StartWorkerAsync(PageHost page, bool isFair = false)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Worker" });
-        builder.Configuration["ConnectionStrings:redis"] = page.ConnectionString;
+        var builder = TestHost.CreateBuilder(page.ConnectionString, "Worker");
         builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .ConfigureEvent<Export>(export =>
             {
@@ -327,8 +326,7 @@ public sealed class OperatorPageTests
             })
             .AddHandler<Export, Worker>("exporters")
             .AddRecurringJob<Worker>("cleanup", "0 0 29 2 *");
-        var worker = builder.Build();
-        await worker.StartAsync();
+        var worker = await TestHost.BuildAndStartAsync(builder);
         await Eventually.TrueAsync(
             async () => (await InstancesAsync(page, "Worker")).Exists(one => one.GetProperty("isRunning").GetBoolean()), "it has reported");
         return worker;

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -19,14 +18,12 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
     public async Task Planned_switchover_logs_no_warning()
     {
         using var log = new LogLines();
-        var builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings());
-        builder.Configuration.AddInMemoryCollection([new("ConnectionStrings:redis", redis.ConnectionString)]);
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton<Listener>();
         builder.Configuration["Redis:DurableWriter:AcknowledgeTimeout"] = "00:00:30";
         builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Listener>("listeners");
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
         var (events, listener) = (host.Services.GetRequiredService<IEventPublisher>(), host.Services.GetRequiredService<Listener>());
         // Retries, because the host may start before it is connected.
         await Eventually.HoldsAsync(() => events.PublishAsync(new Numbered(1)), "Redis is available");

@@ -82,9 +82,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
     [InlineData("RateLimits:hello:TokenLimit", "TokensPerPeriod")]
     public async Task Host_does_not_start_without_the_settings_of_a_required_policy(string setting, string named)
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.Configuration[setting] = "1";
         builder.Configuration["RateLimits:other:TokensPerPeriod"] = "1";
         builder.Configuration["RateLimits:other:TokenLimit"] = "1";
@@ -102,9 +100,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
     [InlineData(ClaimTypes.NameIdentifier)]
     public async Task Two_users_with_one_display_name_have_separate_limits(string claim)
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.Configuration["RateLimits:one:TokenLimit"] = "1";
         builder.Configuration["RateLimits:one:TokensPerPeriod"] = "1";
         builder.Configuration["RateLimits:one:ReplenishmentPeriod"] = "01:00:00";
@@ -133,9 +129,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
 
     private async Task<WebApplication> StartAsync(Action<RateLimiterOptions, IRateLimiters> configure)
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.AddRedisCoordination();
         // Without a configuration section, the endpoint uses the policy from the application's code.
         builder.AddRedisRateLimits();

@@ -2,7 +2,6 @@ using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore;
 
@@ -39,11 +38,8 @@ public sealed class RateLimitOwnerTests
     private static async Task<WebApplication> StartAsync(OwnServers servers, string service)
     {
         var login = await servers.Redis.AddUserAsync(new RedisAccessRules("limited").RateLimits("default"));
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
+        var builder = TestHost.CreateWebBuilder($"{servers.ConnectionString},{login}");
         builder.Environment.ApplicationName = service;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Configuration["ConnectionStrings:redis"] = $"{servers.ConnectionString},{login}";
         builder.Configuration["RateLimits:default:TokenLimit"] = $"{Limit}";
         builder.Configuration["RateLimits:default:TokensPerPeriod"] = "1";
         builder.Configuration["RateLimits:default:ReplenishmentPeriod"] = "01:00:00";

@@ -150,7 +150,7 @@ public sealed class SettingFormTests
     [Fact]
     public void Application_binds_nested_options_and_a_password_keeps_its_white_space()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration["Relay:Price"] = "2.5";
         builder.Configuration["Relay:Login:User"] = "ann\r";
         builder.Configuration["Relay:Login:Password"] = " open sesame ";
@@ -181,7 +181,7 @@ public sealed class SettingFormTests
     /// <summary>Starts and stops a host whose environment variables override its <c>appsettings.json</c>.</summary>
     private static async Task<IHost> StartAsync(string file, (string Key, string Text)[] variables, string otherGroup = "other")
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration.AddJsonStream(new MemoryStream(Encoding.UTF8.GetBytes(file)));
         builder.Configuration.AddInMemoryCollection(variables.ToDictionary(pair => pair.Key, string? (pair) => pair.Text));
         builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>(Group).AddHandler<Numbered, Mailer>(otherGroup);

@@ -14,15 +14,13 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     public async Task Second_deployment_has_its_own_keyed_services_consumers_and_health_checks()
     {
         await using var own = await OwnServers.StartAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Configuration["ConnectionStrings:my_reports"] = own.ConnectionString;
         builder.AddRedisCoordination().NamedAfterHost();
         builder.AddRedisCoordination("my-reports").NamedAfterHost();
         builder.AddRedisCoordination("my-reports").AddHandler<Numbered, Recorder>("g").AddRecurringJob<Recorder>("several", "* * * * * *")
             .Services.AddSingleton<Recorder>();
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
         var services = host.Services;
         var first = services.GetRequiredService<RedisDeployment>();
         var second = services.GetRequiredKeyedService<RedisDeployment>("my-reports");
@@ -60,13 +58,11 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     [Fact]
     public async Task Library_does_not_use_a_connection_registered_by_the_application()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddSingleton<IConnectionMultiplexer>(_ => throw new InvalidOperationException("This connection belongs to a cache."));
         builder.Services.Configure<ConfigurationOptions>(options => options.EndPoints.Add("cache.invalid", 1));
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
 
         await using var lease = await host.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("cache");
 

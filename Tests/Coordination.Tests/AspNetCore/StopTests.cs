@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -49,7 +48,7 @@ public sealed class StopTests
         await using var own = await OwnServers.StartAsync();
         own.Server.Freeze();
         var log = new LogLines();
-        var builder = WebApplication.CreateSlimBuilder();
+        var builder = TestHost.CreateWebBuilder();
         Configure(builder, own.ConnectionString, log);
         var app = builder.Build();
 
@@ -66,7 +65,7 @@ public sealed class StopTests
     {
         await using var own = await OwnServers.StartAsync();
         var log = new LogLines();
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         Configure(builder, own.ConnectionString, log);
         builder.Services.AddHostedService<FailsToStart>();
 
@@ -92,7 +91,7 @@ public sealed class StopTests
 
     private static IHost Build(string connectionString, LogLines log)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         Configure(builder, connectionString, log);
         return builder.Build();
     }

@@ -319,9 +319,7 @@ public sealed class AclTests
     public async Task ACL_rules_allow_idempotent_requests()
     {
         await using var own = await StartAsync("requests");
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},user=requests,password=secret";
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder($"{own.ConnectionString},user=requests,password=secret");
         builder.AddRedisCoordination().NamedAfterHost();
         await using var app = builder.Build();
         app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(

@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
@@ -33,7 +34,7 @@ public sealed class AspireClientOptionsTests
 
     private static bool IsBorrowed(string own, string client, Action<ConfigurationOptions>? configure = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Configuration["ConnectionStrings:cache"] = client;
         builder.AddRedisClient("cache", configureOptions: configure);
         using var host = builder.Build();

@@ -39,8 +39,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     [Fact]
     public async Task Second_deployment_does_not_fall_back_to_the_services_of_the_first()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Services.AddRedisCoordinationCore().NamedAfterHost();
         builder.Services.AddRedisCoordinationCore("other").NamedAfterHost();
         builder.Services.RemoveAllKeyed<RedisDeployment>("other");
@@ -53,8 +52,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     [Fact]
     public async Task First_call_waits_for_the_connection_if_no_host_has_started()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Services.AddRedisCoordinationCore().NamedAfterHost();
         await using var services = builder.Services.BuildServiceProvider();
 
@@ -76,8 +74,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
 
     private IHost Build(Action<RedisCoordinationBuilder> add)
     {
-        var builder = Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         add(builder.Services.AddSingleton<Recorder>().AddRedisCoordinationCore().NamedAfterHost());
         return builder.Build();
     }

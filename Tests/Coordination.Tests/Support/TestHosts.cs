@@ -48,6 +48,7 @@ public abstract class TestHosts : IAsyncLifetime
     {
         await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
         _hosts.ForEach(host => host.Dispose());
+        GC.SuppressFinalize(this);
     }
 
     /// <summary>Chooses the deployment, after the application has added its services.</summary>
@@ -59,7 +60,7 @@ public abstract class TestHosts : IAsyncLifetime
 
     protected async Task<IHost> StartAsync(Action<RedisCoordinationBuilder>? configure = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = _application });
+        var builder = TestHost.CreateBuilder(name: _application);
         builder.Services.AddSingleton(this);
         var redis = builder.AddRedisCoordination().NamedAfterHost();
         configure?.Invoke(redis);

@@ -54,9 +54,8 @@ public sealed class App : IAsyncDisposable
 
     public async Task StartAsync(TestDatabase database)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder(RedisConnection);
         builder.ConfigureContainer(new DefaultServiceProviderFactory(new() { ValidateScopes = true, ValidateOnBuild = true }));
-        builder.Configuration["ConnectionStrings:redis"] = RedisConnection;
         builder.Logging.AddProvider(Log).AddFilter("AspireRedis.EntityFrameworkCore", LogLevel.Debug);
         var redis = builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .ConfigureEvent<Numbered>(options => options.OrderingKey = numbered => numbered.Key)
@@ -166,6 +165,7 @@ public abstract class SqlTestBase(TestDatabase database) : IAsyncLifetime
     {
         await StopAppsAsync();
         database.Dispose();
+        GC.SuppressFinalize(this);
     }
 
     /// <summary>Starts an instance. The first one runs the relay.</summary>

@@ -92,11 +92,9 @@ public sealed class SalesService : IAsyncDisposable
 
     public async Task StartAsync(Action<DbContextOptionsBuilder> useDatabase)
     {
-        var builder = WebApplication.CreateSlimBuilder();
+        var builder = TestHost.CreateWebBuilder(RedisConnection);
         builder.Configuration["Redis:ApplicationName"] = "sales";
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Configuration["ConnectionStrings:redis"] = RedisConnection;
-        builder.Logging.ClearProviders().AddProvider(Log);
+        builder.Logging.AddProvider(Log);
         builder.Services.AddPooledDbContextFactory<Ledger>(options =>
         {
             useDatabase(options);

@@ -46,23 +46,15 @@ internal static partial class Spin
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        using var process = Process.Start(start)!;
-        try
+        using var timeout = new CancellationTokenSource(s_timeout);
+        var result = await Process.RunAndCaptureTextAsync(start, timeout.Token);
+        var output = result.StandardOutput + result.StandardError;
+        if (result.ExitStatus.ExitCode != 0)
         {
-            var reading = Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
-            var output = string.Concat(await reading.WaitAsync(s_timeout));
-            await process.WaitForExitAsync().WaitAsync(s_timeout);
-            if (process.ExitCode != 0)
-            {
-                throw new InvalidOperationException($"{program} exited with code {process.ExitCode}:\n{output}");
-            }
+            throw new InvalidOperationException($"{program} exited with code {result.ExitStatus.ExitCode}:\n{output}");
+        }
 
-            return output;
-        }
-        finally
-        {
-            process.Kill(entireProcessTree: true);
-        }
+        return output;
     }
 
     // Spin reports an invalid array index as a violated assertion too, but that is a mistake in the model.

@@ -94,14 +94,12 @@ internal sealed class PageHost : IAsyncDisposable
         Action<RedisCoordinationBuilder, IServiceCollection> declare)
     {
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
-        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
-        builder.Configuration["ConnectionStrings:redis"] = connectionString ?? servers!.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(connectionString ?? servers!.ConnectionString, environment);
         // The output folder has the appsettings.json of the AppHost, whose host filter would reject these requests first.
         builder.Configuration["AllowedHosts"] = "*";
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
         builder.Configuration["Operations:TraceUrl"] = "https://traces.example/detail/";
         var audit = new LogLines();
-        builder.Logging.ClearProviders().AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
+        builder.Logging.AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
         builder.Services.AddSingleton(audit).AddSingleton<Mailer>();
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
@@ -148,11 +146,9 @@ internal sealed class PageHost : IAsyncDisposable
     /// <summary>Starts another service on the same Redis, and waits until it has reported.</summary>
     public async Task<IHost> StartServiceAsync(string name, Action<RedisCoordinationBuilder> declare)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = name });
-        builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
+        var builder = TestHost.CreateBuilder(ConnectionString, name);
         declare(builder.AddRedisCoordination().NamedAfterHost());
-        var service = builder.Build();
-        await service.StartAsync();
+        var service = await TestHost.BuildAndStartAsync(builder);
         await service.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);
         return service;
     }

@@ -168,7 +168,7 @@ public sealed class BackupFileTests : IAsyncLifetime
 
     private async Task<int> ShellAsync(string commands)
     {
-        using var shell = Process.Start(new ProcessStartInfo("bash", ["-ec", commands])
+        var start = new ProcessStartInfo("bash", ["-ec", commands])
         {
             WorkingDirectory = _tool.Folder,
             Environment =
@@ -178,8 +178,8 @@ public sealed class BackupFileTests : IAsyncLifetime
                 ["script"] = Path.Combine(Repository.Root, "deploy", "compose", "redis", "backup"),
                 ["steps"] = "0",
             },
-        })!;
-        await shell.WaitForExitAsync().WaitAsync(Eventually.DefaultBound);
-        return shell.ExitCode;
+        };
+        var status = await Process.RunAsync(start).WaitAsync(Eventually.DefaultBound);
+        return status.ExitCode;
     }
 }

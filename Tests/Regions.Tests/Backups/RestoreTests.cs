@@ -102,9 +102,8 @@ public sealed class RestoreTests : OwnRegionsTests
 
     private IHost CreateService(ConcurrentQueue<string> done, TaskCompletionSource handlersMayEnd)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder(Regions[A].ConnectionString);
         builder.Configuration.AddJsonFile(Regions.ConfigurationFor(A));
-        builder.Configuration["ConnectionStrings:redis"] = Regions[A].ConnectionString;
         builder.AddRedisRegion();
         builder.Services.AddSingleton(done).AddSingleton(handlersMayEnd).AddRedisCoordinationCore().NamedAfterHost()
             .AddHandler<Sale, Worker>("mail")

@@ -52,14 +52,11 @@ public sealed class ProjectionRegionTests : OwnRegionsTests
 
     private async Task<IHost> StartAsync(string region)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder(Regions[region].ConnectionString);
         builder.Configuration.AddJsonFile(Regions.ConfigurationFor(region));
-        builder.Configuration["ConnectionStrings:redis"] = Regions[region].ConnectionString;
         builder.Logging.AddProvider(_log);
         builder.AddRedisRegion();
         builder.Services.AddRedisCoordinationCore().NamedAfterHost().AddHistories().AddFigures();
-        var host = builder.Build();
-        await host.StartAsync();
-        return host;
+        return await TestHost.BuildAndStartAsync(builder);
     }
 }

@@ -85,14 +85,11 @@ public sealed class StandbyGroupTests
 
     private static async Task<IHost> StartServiceAsync(TwoRegions regions, string region, Action<RedisCoordinationBuilder> configure)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Billing" });
+        var builder = TestHost.CreateBuilder(regions[region].ConnectionString, "Billing");
         builder.Configuration.AddJsonFile(regions.ConfigurationFor(region));
-        builder.Configuration["ConnectionStrings:redis"] = regions[region].ConnectionString;
         builder.AddRedisRegion();
         configure(builder.Services.AddRedisCoordinationCore().NamedAfterHost());
-        var host = builder.Build();
-        await host.StartAsync();
-        return host;
+        return await TestHost.BuildAndStartAsync(builder);
     }
 
     [RedisName("invoice-due")]

@@ -98,9 +98,8 @@ public sealed class StandbyJobTests
 
     private static IHost CreateService(TwoRegions regions, Action<IServiceCollection> configure)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder(regions[TwoRegions.A].ConnectionString);
         builder.Configuration.AddJsonFile(regions.ConfigurationFor(TwoRegions.A));
-        builder.Configuration["ConnectionStrings:redis"] = regions[TwoRegions.A].ConnectionString;
         builder.AddRedisRegion();
         configure(builder.Services);
         return builder.Build();

@@ -16,7 +16,11 @@ public abstract class OwnRegionsTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
-    public async ValueTask DisposeAsync() => await Regions.DisposeAsync();
+    public async ValueTask DisposeAsync()
+    {
+        await Regions.DisposeAsync();
+        GC.SuppressFinalize(this);
+    }
 
     protected static Task UntilAsync(Func<Task> assertion, string what) => Eventually.HoldsAsync(assertion, what, TwoRegions.Bound);
 

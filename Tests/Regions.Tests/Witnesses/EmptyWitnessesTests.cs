@@ -66,6 +66,6 @@ public sealed class EmptyWitnessesTests : OwnRegionsTests
         Assert.InRange((await witnesses.ReadAsync(default)).PermitExpiry, before.Stamp.Time / 1000, long.MaxValue);
     }
 
-    private Task<object?[]> EmptyAsync(int count)
-        => Task.WhenAll(Witnesses.Take(count).Select(witness => witness.ExecuteAsync(default, "FLUSHALL")));
+    private Task EmptyAsync(int count)
+        => Task.WhenAll(Witnesses.Take(count).Select(witness => witness.FlushAsync()));
 }

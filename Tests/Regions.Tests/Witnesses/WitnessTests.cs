@@ -39,7 +39,7 @@ public sealed class WitnessTests : IAsyncLifetime
         var before = await UntilExpiredAsync();
         Assert.NotNull(await eu.AcquireAsync("eu", before, s_stamp, default));
 
-        await _redis[_redis.Topology.LockNodes[2]].ExecuteAsync(default, "FLUSHALL");
+        await _redis[_redis.Topology.LockNodes[2]].FlushAsync();
 
         await Assert.ThrowsAsync<RegionException>(() => us.ReadAsync(default));
         await Assert.ThrowsAsync<RegionException>(() => us.LeaseAsync(s_first, s_stamp, default));

@@ -30,7 +30,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     public async ValueTask InitializeAsync()
     {
-        await Server.ExecuteAsync(default, "FLUSHALL");
+        await Server.FlushAsync();
         _monitor = new RegionMonitor(OptionsOf("a"));
         var options = ConfigurationOptions.Parse(fixture.ConnectionString);
         // On a busy machine, the slow script of one test takes longer than the default timeout of 5 s.

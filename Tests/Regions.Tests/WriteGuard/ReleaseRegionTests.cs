@@ -60,9 +60,8 @@ public sealed class ReleaseRegionTests : OwnRegionsTests
     /// <summary>Starts a build of a service. Each build renames the group.</summary>
     private async Task<IHost> StartAsync(string region, string? name, string build, Action<ReleasePreview>? exit = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder(Regions[region].ConnectionString);
         builder.Configuration.AddJsonFile(Regions.ConfigurationFor(region));
-        builder.Configuration["ConnectionStrings:redis"] = Regions[region].ConnectionString;
         builder.Configuration["Regions:Name"] = name;
         builder.Configuration["Redis:ExitAfterReleaseCheck"] = $"{exit is not null}";
         builder.AddRedisRegion();

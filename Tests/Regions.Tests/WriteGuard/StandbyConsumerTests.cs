@@ -57,15 +57,13 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
 
         static async Task<IHost> StartAsync(RedisDeployment deployment, string group, Recorder handler)
         {
-            var builder = Host.CreateEmptyApplicationBuilder(null);
+            var builder = TestHost.CreateBuilder();
 
             // The release check would refuse the host that ignores regions.
             builder.Services.AddSingleton(deployment).AddSingleton(handler).AddRedisCoordinationCore().NamedAfterHost()
                 .Configure(options => options.ReleaseCheckOnlyWarns = deployment.Guard is null)
                 .AddHandler<Arrival, Recorder>(group);
-            var host = builder.Build();
-            await host.StartAsync();
-            return host;
+            return await TestHost.BuildAndStartAsync(builder);
         }
     }
 

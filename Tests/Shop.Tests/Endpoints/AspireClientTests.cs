@@ -3,7 +3,6 @@ using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.ServiceDefaults;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
@@ -23,8 +22,7 @@ public sealed class AspireClientTests
         Requires.Linux();
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Bind = $"127.0.0.1 {Published}" });
         var nodes = servers.Redis.Topology.Nodes;
-        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
-        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(servers.ConnectionString, Environments.Development);
         builder.Configuration["REDIS_ENDPOINTMAP"] = string.Join(',', nodes.Select(node => $"{node.Address}={Published}:{node.Port}"));
         builder.Configuration["Aspire:StackExchange:Redis:ConfigurationOptions:ClientName"] = ClientName;
         builder.AddServiceDefaults();

@@ -41,8 +41,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     public async Task Library_and_multiplexer_connect_with_the_options_of_the_Aspire_client()
     {
         await using var servers = await OwnServers.StartAsync();
-        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
-        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(servers.ConnectionString, Environments.Development);
         builder.Configuration["Aspire:StackExchange:Redis:ConfigurationOptions:ClientName"] = "from-aspire";
         builder.AddServiceDefaults();
         builder.AddWebDefaults();
@@ -273,7 +272,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         Action<IServiceCollection>? configure = null,
         string requestTimeout = "00:01:00")
     {
-        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
+        var builder = TestHost.CreateWebBuilder(environment: Environments.Development);
         foreach (var (name, value) in new Dictionary<string, string>
         {
             ["Authentication:OperatorKeyHashes"] = $"{ShopKeys.HashOf(ShopKeys.Operator)} {ShopKeys.HashOf(s_nextOperatorKey)}",
@@ -285,7 +284,6 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         {
             builder.Configuration[name] = value;
         }
-        builder.Logging.ClearProviders();
         builder.WebHost.UseTestServer();
         builder.AddServiceDefaults();
         builder.AddWebDefaults();

@@ -4,7 +4,6 @@ using AspireRedis.Harness;
 using AspireRedis.ServiceDefaults;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Faults;
@@ -72,10 +71,9 @@ public sealed class HangingInstanceTests
 
     private static WebApplication Client(string first, string second, TimeProvider clock, AttemptCounter? attempts = null)
     {
-        var builder = WebApplication.CreateBuilder();
+        var builder = TestHost.CreateWebBuilder();
         builder.Configuration["services:other:http:0"] = first;
         builder.Configuration["services:other:http:1"] = second;
-        builder.Logging.ClearProviders();
         builder.AddServiceDefaults();
         builder.Services.AddSingleton(clock);
         var client = builder.Services.AddServiceClient("other");
@@ -88,8 +86,7 @@ public sealed class HangingInstanceTests
 
     private static async Task<WebApplication> StartAsync(Func<CancellationToken, Task> answerAsync)
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
+        var builder = TestHost.CreateWebBuilder();
         var app = builder.Build();
         app.Urls.Add(ShopServices.NewUrl());
         app.MapPut("/", answerAsync);

@@ -5,7 +5,6 @@ using AspireRedis.Harness;
 using AspireRedis.ServiceDefaults;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Shop.Tests.Faults;
 
@@ -163,12 +162,11 @@ public sealed class ServiceRetryTests : IAsyncLifetime
 
     private void Start(int instances, Func<int, CancellationToken, HttpResponseMessage> answer)
     {
-        var builder = WebApplication.CreateBuilder();
+        var builder = TestHost.CreateWebBuilder();
         for (var port = 1; port <= instances; port++)
         {
             builder.Configuration[$"services:other:http:{port - 1}"] = $"http://127.0.0.1:{port}";
         }
-        builder.Logging.ClearProviders();
         builder.AddServiceDefaults();
         builder.Services.AddServiceClient("other").ConfigurePrimaryHttpMessageHandler(() => new OtherService(_attempts, answer));
         _app = builder.Build();

@@ -1,7 +1,6 @@
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Shop.Tests.Support;
 
@@ -28,8 +27,7 @@ internal sealed class InventoryProxy : IAsyncDisposable
 
     public static async Task<InventoryProxy> StartAsync(string inventoryUrl)
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
+        var builder = TestHost.CreateWebBuilder();
         var app = builder.Build();
         app.Urls.Add(ShopServices.NewUrl());
         var inventory = new InventoryProxy(app, inventoryUrl);

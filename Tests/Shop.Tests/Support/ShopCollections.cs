@@ -60,6 +60,7 @@ public abstract class OwnShopFixture(Func<Task<ShopSystem>> startAsync) : Server
         {
             await Shop.DisposeAsync();
         }
+        GC.SuppressFinalize(this);
     }
 }
 

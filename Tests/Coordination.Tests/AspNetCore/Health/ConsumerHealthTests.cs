@@ -103,8 +103,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
 
     private async Task<WebApplication> ConnectAsync(TestTopic<Numbered> topic, params (string Key, string Value)[] settings)
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         foreach (var (key, value) in settings)
         {
             builder.Configuration[key] = value;

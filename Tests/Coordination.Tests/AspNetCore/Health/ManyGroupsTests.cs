@@ -65,8 +65,7 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
     public async Task Health_check_reads_each_group_once_for_each_partition(int groups)
     {
         // The host does not start, so only the health check sends commands.
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{_servers.ConnectionString}";
+        var builder = TestHost.CreateBuilder($"asyncTimeout=15000,{_servers.ConnectionString}");
         builder.Configuration["Consumer:Health:MaxLag"] = "1";
         AddGroups(builder.AddRedisCoordination().NamedAfterHost(), groups);
         var host = builder.Build();

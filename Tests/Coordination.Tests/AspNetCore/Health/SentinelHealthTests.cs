@@ -11,11 +11,9 @@ public sealed class SentinelHealthTests
     public async Task Health_is_degraded_without_a_quorum_and_without_a_replica()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = own.ConnectionString;
+        var builder = TestHost.CreateBuilder(own.ConnectionString);
         builder.AddRedisCoordination();
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
         var health = host.Services.GetRequiredService<HealthCheckService>();
         await ReportsAsync(HealthStatus.Healthy, "1 replica and 3 Sentinels");
 

@@ -16,7 +16,7 @@ public sealed class ServerHealthTests
     {
         DiskLimit.PrepareForChildren();
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
-        using var host = await StartAsync(own.ConnectionString);
+        await using var host = await TestHost.StartAsync(own.ConnectionString);
         var monitor = host.Services.Deployment()
             .CreateServerServices(host.Services.GetRequiredService<RedisBackend>())
             .OfType<ServerMonitor>().Single();
@@ -55,7 +55,6 @@ public sealed class ServerHealthTests
         await database.StringSetAsync("beyond", new string('a', 100_000));
         await FoundAsync("disk-failure");
         DiskLimit.Free(own.Server.ProcessId);
-        await host.StopAsync();
 
         Task SetAsync(string setting, string value) => database.ExecuteAsync("CONFIG", "SET", setting, value);
 
@@ -99,8 +98,7 @@ public sealed class ServerHealthTests
     {
         await using var own = await OwnServers.StartAsync();
         await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "service", "on", ">secret", "~*", "&*", "+@all", "-config");
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},user=service,password=secret";
+        var builder = TestHost.CreateBuilder($"{own.ConnectionString},user=service,password=secret");
         builder.AddRedisCoordination().NamedAfterHost();
         using var host = builder.Build();
         var redis = host.Services.GetRequiredService<RedisBackend>();
@@ -140,16 +138,6 @@ public sealed class ServerHealthTests
         await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
 
-    private static async Task<IHost> StartAsync(string connectionString)
-    {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.AddRedisCoordination().NamedAfterHost();
-        var host = builder.Build();
-        await host.StartAsync();
-        return host;
-    }
-
-    private static async Task<HealthReportEntry> CheckAsync(IHost host)
+    private static async Task<HealthReportEntry> CheckAsync(TestHost host)
         => (await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries["redis-server"];
 }

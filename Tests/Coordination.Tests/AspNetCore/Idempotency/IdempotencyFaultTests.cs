@@ -3,7 +3,6 @@ using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
 
@@ -13,10 +12,7 @@ public sealed class IdempotencyFaultTests
     public async Task Stored_response_is_replayed_only_when_its_commit_is_durable()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Configuration["ConnectionStrings:redis"] = own.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(own.ConnectionString);
         builder.Configuration["Redis:Durability"] = "Memory";
         builder.Configuration["Redis:DurableWriter:AcknowledgeTimeout"] = "00:00:00.2";
         builder.AddRedisCoordination().NamedAfterHost();

@@ -2,11 +2,9 @@ using System.Net;
 using System.Security.Claims;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
 
@@ -114,10 +112,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
 
     public async ValueTask InitializeAsync()
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.WebHost.UseUrls("http://127.0.0.1:0");
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.AddRedisCoordination().Named($"i{Guid.NewGuid():N}");
         _app = builder.Build();
         _app.Use((context, next) =>

@@ -5,14 +5,12 @@ using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.Diagnostics;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.Mvc.ApiExplorer;
 using Microsoft.AspNetCore.Mvc.Filters;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
@@ -577,10 +575,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     private async Task<string> StartAsync(
         Action<WebApplication> map, string application = "Shop", Action<IServiceCollection>? configure = null)
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.WebHost.UseUrls("http://127.0.0.1:0");
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
         builder.AddRedisCoordination().Named(_name).Configure(options => options.ApplicationName = application);
         builder.Services.AddEndpointsApiExplorer().AddAntiforgery().AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);

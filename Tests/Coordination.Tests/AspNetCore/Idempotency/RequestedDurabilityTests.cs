@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
 
@@ -23,10 +22,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Configuration["ConnectionStrings:redis"] = _servers.ConnectionString;
+        var builder = TestHost.CreateWebBuilder(_servers.ConnectionString);
         builder.Configuration["Redis:Durability"] = "Memory";
         builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddProblemDetails().AddExceptionHandler<RedisExceptionHandler>();

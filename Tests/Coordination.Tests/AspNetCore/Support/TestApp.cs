@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
@@ -20,10 +19,7 @@ internal sealed class TestApp(WebApplication app) : IAsyncDisposable
     public static async Task<TestApp> StartAsync(
         string connectionString, Action<RedisCoordinationBuilder> configure, Action<WebApplication> map)
     {
-        var builder = WebApplication.CreateSlimBuilder();
-        builder.Logging.ClearProviders();
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{connectionString}";
+        var builder = TestHost.CreateWebBuilder($"asyncTimeout=15000,{connectionString}");
         configure(builder.AddRedisCoordination().NamedAfterHost());
         var app = builder.Build();
         app.UseExceptionHandler(new ExceptionHandlerOptions

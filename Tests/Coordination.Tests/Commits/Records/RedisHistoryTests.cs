@@ -6,13 +6,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisHistoryTests(RedisFixture redis) : HistoryCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task Erasure_deletes_an_event_that_another_program_has_written_without_a_type()

@@ -10,7 +10,7 @@ public sealed class RedisLargeRecordTests(RedisFixture redis) : LargeRecordCases
 {
     private static readonly OrderedIndex<Document> s_all = new("all");
 
-    public override async ValueTask InitializeAsync() => await redis.Redis.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task Migration_commits_only_a_few_large_records_at_once()

@@ -5,11 +5,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisReplayTests(RedisFixture redis) : ReplayCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        await using var client = await TestClient.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
-        await client.Database.ExecuteAsync("FLUSHALL");
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task Replay_may_take_longer_than_the_timeout_of_its_transaction()

@@ -53,7 +53,7 @@ public abstract class ServerQueryCases : QueryCases
 {
     protected abstract LocalDeployment Servers { get; }
 
-    public override async ValueTask InitializeAsync() => await Servers.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await Servers.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = Servers.ConnectionString;

@@ -29,7 +29,7 @@ public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output
     private async Task<long> CountCommandsAsync(int entries)
     {
         // No host runs, so no background work sends commands.
-        await Servers.OnEachPrimaryAsync("FLUSHALL");
+        await Servers.FlushAsync();
         await using var deployment = await RedisDeployment.ConnectAsync(RedisConnectionString.Parse(redis.ConnectionString));
         await using var services = new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore().NamedAfterHost()
             .Record<Sale>(record => record.Index(s_byDay))
@@ -63,7 +63,7 @@ public abstract class ServerRangeCases : RangeCases
 {
     protected abstract LocalDeployment Servers { get; }
 
-    public override async ValueTask InitializeAsync() => await Servers.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await Servers.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = Servers.ConnectionString;

@@ -22,7 +22,7 @@ public sealed class ServerRedisNameTests(RedisFixture servers) : RedisNameCases,
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 }
 

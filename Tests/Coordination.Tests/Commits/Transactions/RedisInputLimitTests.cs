@@ -1,18 +1,11 @@
 using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Commits.Transactions;
 
 public sealed class RedisInputLimitTests(RedisFixture redis) : InputLimitCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task Inputs_just_below_the_limits_need_at_most_256_MB_of_heap()

@@ -3,7 +3,6 @@ using AspireRedis.Hosting.Executables;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.Connection.Cluster;
@@ -102,8 +101,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     [Fact]
     public async Task Host_on_a_cluster_registers_its_services_and_rejects_regions()
     {
-        var builder = Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Services.AddRedisCoordinationCore();
         using (var host = builder.Build())
         {

@@ -78,12 +78,11 @@ public sealed class PasswordChangeTests
         await using var own = await OwnServers.StartAsync(RedlockNodes.Of(1) with { Password = OtherPassword });
         var (server, node) = (own.Redis[own.Redis.Topology.Primary], own.Redis[own.Redis.Topology.LockNodes[0]]);
         await SetPasswordAsync([server, node], "old");
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         Configure("old");
         builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddRedlock(configure: options => options.MinUptime = TimeSpan.Zero);
-        using var host = builder.Build();
-        await host.StartAsync();
+        using var host = await TestHost.BuildAndStartAsync(builder);
         var locks = host.Services.GetRequiredKeyedService<ILeaseProvider>("locks");
         await (await locks.AcquireAsync("first")).DisposeAsync();
 

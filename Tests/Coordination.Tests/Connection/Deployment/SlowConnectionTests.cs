@@ -15,8 +15,7 @@ public sealed class SlowConnectionTests(RedisFixture redis) : IClassFixture<Redi
         var network = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         proxy.HoldReplies(network.Task);
         var commands = proxy.RecordCommands();
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = proxy.ConnectionString;
+        var builder = TestHost.CreateBuilder(proxy.ConnectionString);
         builder.AddRedisCoordination().NamedAfterHost();
 
         // A started host would already have waited for the connection.

@@ -21,6 +21,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     public ValueTask DisposeAsync()
     {
         Thaw();
+        GC.SuppressFinalize(this);
         return ValueTask.CompletedTask;
     }
 

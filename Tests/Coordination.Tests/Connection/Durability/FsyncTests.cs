@@ -78,8 +78,7 @@ public sealed class FsyncTests
 
     private static IHost Host(string connectionString, Durability durability)
     {
-        var builder = Microsoft.Extensions.Hosting.Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = connectionString;
+        var builder = TestHost.CreateBuilder(connectionString);
         TestHost.AcceptDataLoss(builder.Services.AddRedisCoordinationCore().NamedAfterHost())
             .Configure(options => options.Durability = durability);
         return builder.Build();

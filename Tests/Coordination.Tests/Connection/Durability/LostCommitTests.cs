@@ -100,7 +100,7 @@ public sealed class LostCommitTests
         var primary = host.Get<RedisDeployment>().Primaries[0];
         await using var connection = await primary.OpenDedicatedAsync("test", Eventually.DefaultBound, Eventually.DefaultBound, default);
 
-        await own.Server.ExecuteAsync(default, "FLUSHALL");
+        await own.Server.FlushAsync();
         await own.Server.ExecuteAsync(default, "REPLICAOF", "127.0.0.1", $"{PortAllocator.Next()}");
 
         Assert.False(await host.Get<RedisBackend>().Writer.Audit!.TryCompareAsync(primary, connection));
@@ -122,7 +122,7 @@ public sealed class LostCommitTests
         await WriteAsync(host);
         Assert.Empty(ReportsOf(host));
 
-        await cluster[to].ExecuteAsync(default, "FLUSHALL");
+        await cluster[to].FlushAsync();
         await DisconnectAsync(cluster[to]);
         await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, Loss);
         await WriteAsync(host);

@@ -192,12 +192,9 @@ public sealed class UnusualFailoverTests
 
     private static async Task<IHost> StartHostAsync(OwnServers servers)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        var builder = TestHost.CreateBuilder(servers.ConnectionString);
         builder.AddRedisCoordination().NamedAfterHost();
-        var host = builder.Build();
-        await host.StartAsync();
-        return host;
+        return await TestHost.BuildAndStartAsync(builder);
     }
 
     private static Task AssertDegradedAsync(IHost host, string finding, string fact = "")

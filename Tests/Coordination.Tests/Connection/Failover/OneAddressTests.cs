@@ -173,9 +173,7 @@ public sealed class OneAddressTests(ITestOutputHelper output)
 
     private WebApplication Build(ManagedRedis redis, Action<WebApplicationBuilder>? configure = null)
     {
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString);
 
         // The imitations have their vendors' defaults.
         builder.Configuration["Redis:Health:RequireAppendOnlyFile"] = "false";

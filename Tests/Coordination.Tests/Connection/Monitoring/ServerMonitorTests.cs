@@ -12,8 +12,7 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
     public async Task Host_reports_replication_metrics_and_follows_the_primary_after_a_failover()
     {
         using var telemetry = new Telemetry();
-        var builder = Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        var builder = TestHost.CreateBuilder(redis.ConnectionString);
         builder.Services.AddRedisCoordinationCore();
         using var host = builder.Build();
         var group = host.Services.GetServices<IHostedService>().OfType<HostedServiceGroup>().Single();

@@ -129,8 +129,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
 
     private async Task<IHost> DeployAsync(bool hasIndex, string credentials = "")
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = _servers.ConnectionString + credentials;
+        var builder = TestHost.CreateBuilder(_servers.ConnectionString + credentials);
         var app = builder.AddRedisCoordination().NamedAfterHost();
         if (hasIndex)
         {

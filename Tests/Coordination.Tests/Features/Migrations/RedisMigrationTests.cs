@@ -15,14 +15,14 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
 
     private string _connectionString = redis.ConnectionString;
 
-    public override async ValueTask InitializeAsync() => await SendAsync(redis.ConnectionString, "FLUSHALL");
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task New_index_gets_the_records_that_old_code_wrote_after_Redis_lost_its_data()
     {
         var old = await DeployAsync<Member>();
         await SetAsync(old, "lost");
-        await SendAsync(redis.ConnectionString, "FLUSHALL");
+        await redis.FlushAsync();
         await SetAsync(old, "ann");
         await ReportAsync(old);
 
@@ -39,7 +39,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     {
         var old = await DeployAsync<Member>();
         await SetAsync(old, "lost");
-        await SendAsync(redis.ConnectionString, "FLUSHALL");
+        await redis.FlushAsync();
         await ReportAsync(old);
 
         var current = await DeployAsync<Member>(WithList);
@@ -72,7 +72,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     public async Task Instance_counts_as_running_while_its_hosted_services_start_and_stop(bool isConcurrent)
     {
         var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        var builder = TestHost.CreateBuilder(name: "slow");
         builder.Services.Configure<HostOptions>(options => options.ServicesStopConcurrently = isConcurrent);
         builder.Services.AddHostedService(_ => new StartAndStopStep(UntilNextReportAsync));
         builder.AddRedisCoordination().NamedAfterHost();
@@ -99,7 +99,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     {
         var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
         var database = new TaskCompletionSource();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        var builder = TestHost.CreateBuilder(name: "slow");
         builder.Services.AddHostedService(_ => new LifecycleSteps(starting: database.Task, started: Task.CompletedTask));
         builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
@@ -145,7 +145,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     {
         var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
         var database = new TaskCompletionSource();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        var builder = TestHost.CreateBuilder(name: "slow");
         builder.Services.AddHostedService(_ => new LifecycleSteps(starting: Task.CompletedTask, started: database.Task));
         builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);

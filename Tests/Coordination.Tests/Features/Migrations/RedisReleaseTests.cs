@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Features.Migrations;
 
@@ -8,10 +7,7 @@ public sealed class RedisReleaseTests(RedisFixture redis) : ReleaseCases(seeds: 
 {
     protected override async Task<Action<HostApplicationBuilder>> CreateDeploymentAsync()
     {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
+        await redis.FlushAsync();
         return builder => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
     }
 }

@@ -17,7 +17,7 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
         Small,
     }
 
-    public async ValueTask InitializeAsync() => await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "FLUSHALL");
+    public async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

@@ -23,7 +23,7 @@ public abstract class ServerProjectionCases : ProjectionCases
 
     protected abstract LocalDeployment Servers { get; }
 
-    public override async ValueTask InitializeAsync() => await Servers.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await Servers.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
     {

@@ -11,7 +11,7 @@ public sealed class ClusterTimerOwnerTests(ClusterFixture servers) : TimerOwnerC
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]

@@ -14,7 +14,7 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]
@@ -88,7 +88,7 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         var old = await DeployAsync(1, redis => Handle(redis, "billing"));
         await old.Services.Deployment().GroupWatcher.CheckAsync(default);
         await old.StopAsync();
-        await OnEachPrimaryAsync(servers.Redis, "DEL", new UserKeys("default").GroupsOf("releases:Cinema"));
+        await servers.Redis.OnEachPrimaryAsync("DEL", new UserKeys("default").GroupsOf("releases:Cinema"));
 
         await RefuseAsync(2, redis => Handle(redis, "credits"));
 
@@ -193,8 +193,8 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
             "Groups":[{"Stream":"{{Stream}}","Group":"orders"}],"RecordChanges":{},"Migrations":[],"FailedChecks":[],
             "Handlers":[{"Group":{"Stream":"{{Stream}}","Group":"orders"},"Assembly":"Billing"}]}
             """;
-        await OnEachPrimaryAsync(servers.Redis, "SADD", UserKeys.Reporters, "default");
-        await OnEachPrimaryAsync(servers.Redis, "HSET", new UserKeys("default").Reports, "a", stored);
+        await servers.Redis.OnEachPrimaryAsync("SADD", UserKeys.Reporters, "default");
+        await servers.Redis.OnEachPrimaryAsync("HSET", new UserKeys("default").Reports, "a", stored);
 
         var host = await DeployAsync(1, redis => AddHandler(redis, _ofShipping, "orders"));
 

@@ -23,7 +23,7 @@ public sealed class RedisIndexRollbackTests(RedisFixture servers) : IndexRollbac
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]

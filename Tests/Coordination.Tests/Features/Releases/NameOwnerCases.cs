@@ -25,7 +25,7 @@ public sealed class ClusterNameOwnerTests(ClusterFixture servers) : NameOwnerCas
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await servers.FlushAsync();
     }
 }
 
@@ -33,7 +33,7 @@ public sealed class RedisUserNameOwnerTests(RedisFixture servers) : NameOwnerCas
 {
     public override async ValueTask InitializeAsync()
     {
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
         var rules = new RedisAccessRules("shop").Records("entry").Handles("erasure", "events:deleted");
         ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(rules)}";
     }
@@ -41,23 +41,23 @@ public sealed class RedisUserNameOwnerTests(RedisFixture servers) : NameOwnerCas
     [Fact]
     public async Task Records_and_streams_of_an_earlier_version_stay_shared()
     {
-        await OnEachPrimaryAsync(servers.Redis, "SET", "entry:partitions", "the default partition\tUsers.Entry in the assembly Users");
-        await OnEachPrimaryAsync(servers.Redis, "SET", "events:deleted:partitions", "the default partition");
+        await servers.Redis.OnEachPrimaryAsync("SET", "entry:partitions", "the default partition\tUsers.Entry in the assembly Users");
+        await servers.Redis.OnEachPrimaryAsync("SET", "events:deleted:partitions", "the default partition");
         await WriteAsUsersAsync(await StartAsync("Users"));
         var files = await StartAsync("Files");
 
         await WriteAsFilesAsync(files);
 
         Assert.Equal(new OfFiles.Entry("report.pdf"), await files.Store().GetAsync<OfFiles.Entry>("7"));
-        Assert.Equal([2L], await OnEachPrimaryAsync(servers.Redis, "XLEN", "events:deleted:{default}"));
+        Assert.Equal([2L], await servers.Redis.OnEachPrimaryAsync("XLEN", "events:deleted:{default}"));
     }
 
     [Fact]
     public async Task Owners_of_keyed_timers_that_an_earlier_version_has_listed_stay_valid()
     {
         const string List = "events:deleted:{default}:state:timers:deleted";
-        await OnEachPrimaryAsync(servers.Redis, "SET", "events:deleted:partitions", "the default partition");
-        await OnEachPrimaryAsync(servers.Redis, "SET", List, "00000000000000aa Users\tUsers.Deleted, Users");
+        await servers.Redis.OnEachPrimaryAsync("SET", "events:deleted:partitions", "the default partition");
+        await servers.Redis.OnEachPrimaryAsync("SET", List, "00000000000000aa Users\tUsers.Deleted, Users");
         var files = await StartAsync("Files");
         var users = await StartAsync("Users");
 

@@ -31,7 +31,7 @@ public abstract class RecordReleaseCases : ReleaseHosts
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = Servers.ConnectionString;
-        await OnEachPrimaryAsync(Servers, "FLUSHALL");
+        await Servers.FlushAsync();
     }
 
     [Fact]

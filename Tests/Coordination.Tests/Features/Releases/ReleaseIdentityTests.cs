@@ -15,7 +15,7 @@ public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, I
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]

@@ -12,7 +12,7 @@ public sealed class ReleasePreviewTests(RedisFixture servers) : ReleaseHosts, IC
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Theory]
@@ -37,7 +37,7 @@ public sealed class ReleasePreviewTests(RedisFixture servers) : ReleaseHosts, IC
             },
             "the verdict is printed");
         Assert.DoesNotContain("The service has started.", process.Output, StringComparison.Ordinal);
-        Assert.Equal([0L], await OnEachPrimaryAsync(servers.Redis, "DBSIZE"));
+        Assert.Equal([0L], await servers.Redis.OnEachPrimaryAsync("DBSIZE"));
         Assert.Equal(0L, await archive.Server.ExecuteAsync(default, "DBSIZE"));
     }
 

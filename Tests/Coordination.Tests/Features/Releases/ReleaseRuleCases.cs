@@ -11,7 +11,7 @@ public sealed class ClusterReleaseRuleTests(ClusterFixture servers) : ReleaseRul
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Cluster, "FLUSHALL");
+        await servers.FlushAsync();
     }
 }
 
@@ -19,7 +19,7 @@ public sealed class RedisUserReleaseRuleTests(RedisFixture servers) : ReleaseRul
 {
     public override async ValueTask InitializeAsync()
     {
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
         var rules = new RedisAccessRules("cinema")
             .Records("guest", "hall-seat")
             .Histories("purse")
@@ -41,9 +41,9 @@ public sealed class RedisUserReleaseRuleTests(RedisFixture servers) : ReleaseRul
             await ReportAsync(host);
         });
         var key = new UserKeys("cinema").GroupsOf("releases:Cinema");
-        var fields = (object?[])(await OnEachPrimaryAsync(servers.Redis, "HKEYS", key))[0]!;
+        var fields = (object?[])(await servers.Redis.OnEachPrimaryAsync("HKEYS", key))[0]!;
         var newer = fields.Select(field => $"{field}").Where(field => field.Split('\t')[0] is "paths" or "job");
-        await OnEachPrimaryAsync(servers.Redis, ["HDEL", key, .. newer]);
+        await servers.Redis.OnEachPrimaryAsync(["HDEL", key, .. newer]);
 
         var ofJob = await RefuseAsync(2, redis => AddJob(AddGuest<DatedGuest>(redis), "send-invoices"));
         await RunAsync(3, redis => AddGuest<DatedGuest>(redis));

@@ -13,7 +13,7 @@ public sealed partial class ReleaseSampleTests(RedisFixture servers, ITestOutput
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = $"asyncTimeout=15000,{servers.ConnectionString}";
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]
@@ -53,12 +53,12 @@ public sealed partial class ReleaseSampleTests(RedisFixture servers, ITestOutput
         await RunAsync(1, Documents(Types, DocumentRelease.First), host => ManyDocuments.WriteAsync(host.Store(), Types, 5, bytes: 100));
         for (var part = 0; part < 10; part++)
         {
-            await OnEachPrimaryAsync(servers.Redis, "EVAL", Fill, "0", $"{part}");
+            await servers.Redis.OnEachPrimaryAsync("EVAL", Fill, "0", $"{part}");
         }
 
-        await OnEachPrimaryAsync(servers.Redis, "CONFIG", "RESETSTAT");
+        await servers.Redis.OnEachPrimaryAsync("CONFIG", "RESETSTAT");
         await RunAsync(2, Documents(Types, DocumentRelease.First));
-        var scans = ScanStatistics().Match($"{(await OnEachPrimaryAsync(servers.Redis, "INFO", "commandstats"))[0]}");
+        var scans = ScanStatistics().Match($"{(await servers.Redis.OnEachPrimaryAsync("INFO", "commandstats"))[0]}");
 
         output.WriteLine(scans.Value);
         Assert.InRange(int.Parse(scans.Groups[1].Value, CultureInfo.InvariantCulture), 1, 1000);

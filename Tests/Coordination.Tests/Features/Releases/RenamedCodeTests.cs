@@ -13,7 +13,7 @@ public sealed class RenamedCodeTests(RedisFixture servers) : ReleaseHosts, IClas
     public override async ValueTask InitializeAsync()
     {
         ConnectionString = servers.ConnectionString;
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
     }
 
     [Fact]

@@ -40,8 +40,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
     {
         await using var servers = await StartServersAsync(s_withoutFile);
         await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "maxmemory-policy", "volatile-lru");
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
+        var builder = TestHost.CreateBuilder(ConnectionString);
         builder.Configuration[key] = "false";
         builder.Configuration[evictionKey] = "true";
         DeclareRecord(builder.Services.AddRedisCoordinationCore().NamedAfterHost());

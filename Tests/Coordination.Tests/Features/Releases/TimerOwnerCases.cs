@@ -23,7 +23,7 @@ public sealed class RedisUserTimerOwnerTests(RedisFixture servers) : TimerOwnerC
 {
     public override async ValueTask InitializeAsync()
     {
-        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        await servers.FlushAsync();
         var rules = new RedisAccessRules("shop").Handles("timers", "events:payment-overdue", "events:invoice-overdue");
         ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(rules)}";
     }

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Pages.Tests.Support;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -42,8 +41,7 @@ public sealed class PageFindingTests
     {
         await using var page = await PageHost.StartAsync();
         var deployment = page.Get<RedisDeployment>();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Club" });
-        builder.Configuration["ConnectionStrings:redis"] = page.ConnectionString;
+        var builder = TestHost.CreateBuilder(page.ConnectionString, "Club");
         builder.AddRedisCoordination().NamedAfterHost();
         using var unstarted = builder.Build();
         var report = unstarted.Services.GetRequiredService<InstanceReporter>().Describe();
@@ -76,9 +74,7 @@ public sealed class PageFindingTests
         await using var page = await PageHost.StartAsync();
         using var import = await page.StartServiceAsync("Import", _ => { });
         using var worker = await page.StartServiceAsync("Worker", redis => redis.AddHandler<Joined, Failing>("welcome"));
-        var builder = WebApplication.CreateBuilder();
-        builder.Configuration["ConnectionStrings:redis"] = page.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var builder = TestHost.CreateWebBuilder(page.ConnectionString);
         builder.Configuration["Redis:ApplicationName"] = "Web";
         builder.AddRedisCoordination();
         await using var web = builder.Build();

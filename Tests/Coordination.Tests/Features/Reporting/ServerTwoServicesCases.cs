@@ -11,11 +11,7 @@ public abstract class ServerTwoServicesCases(IRedisFixture redis) : TwoServicesC
 
     protected string ConnectionString { get; set; } = redis.ConnectionString;
 
-    public override async ValueTask InitializeAsync()
-    {
-        await using var client = await TestClient.ConnectAsync(ConnectionString);
-        await Task.WhenAll(client.Deployment.Primaries.Select(primary => primary.Server.FlushAllDatabasesAsync()));
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     protected override void UseDeployment(HostApplicationBuilder builder)
     {

@@ -36,6 +36,7 @@ public abstract partial class OnceCases : IAsyncLifetime
     {
         await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
         await Task.WhenAll(_hosts.Select(host => host.DisposeAsync().AsTask()));
+        GC.SuppressFinalize(this);
     }
 
     [Fact]

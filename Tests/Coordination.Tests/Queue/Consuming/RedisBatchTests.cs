@@ -6,11 +6,7 @@ namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 
 public sealed class RedisBatchTests(RedisFixture redis) : BatchCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        await using var connection = await ConnectAsync();
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     [Fact]
     public async Task Batch_that_ignores_its_time_limit_counts_against_none_of_its_events()

@@ -6,11 +6,7 @@ namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 
 public sealed class RedisFinalCommitTests(RedisFixture redis) : FinalCommitCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync()
-    {
-        await using var connection = await ConnectAsync();
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

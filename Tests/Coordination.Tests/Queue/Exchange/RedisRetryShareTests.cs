@@ -31,13 +31,7 @@ public sealed class RedisRetryShareTests(RedisFixture redis) : RetryShareCases, 
         await Eventually.TrueAsync(async () => await Database.KeyExistsAsync(s_keys[2..14]) == 0, "the queue has no keys");
     }
 
-    public override async ValueTask InitializeAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -85,9 +85,8 @@ public sealed class ErasureTests : IAsyncLifetime
         {
             Array.ForEach(AppendOnlyFilesOf(_servers.Server), file => File.SetLastWriteTimeUtc(file, DateTime.UtcNow.AddHours(-hours)));
             var script = $"ask() {{ if [ $2 = config ]; then echo {percentage}; else echo $2; fi; }}; {function}; rewrite_daily";
-            using var shell = Process.Start(
-                new ProcessStartInfo("sh", ["-c", script]) { WorkingDirectory = _servers.Server.Directory, RedirectStandardOutput = true })!;
-            return (await shell.StandardOutput.ReadToEndAsync()).Trim();
+            var shell = await Process.RunAndCaptureTextAsync("sh", ["-c", $"cd \"$1\"; {script}", "sh", _servers.Server.Directory]);
+            return shell.StandardOutput.Trim();
         }
     }
 

@@ -2,7 +2,6 @@ using System.Net;
 using AspireRedis.Coordination.Queue;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -106,8 +105,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Operator_pauses_a_group_with_partitions_over_HTTP()
     {
         var topic = Numbered.Topic("operated", 4);
-        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
-        (builder.Configuration["ConnectionStrings:redis"], builder.Configuration["urls"]) = (redis.ConnectionString, "http://127.0.0.1:0");
+        var builder = TestHost.CreateWebBuilder(redis.ConnectionString, Environments.Development);
         builder.AddRedisCoordination().NamedAfterHost().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
         await using var app = builder.Build();
         app.MapOperatorPage();

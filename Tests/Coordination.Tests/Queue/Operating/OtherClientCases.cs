@@ -39,7 +39,11 @@ public abstract class OtherClientCases : IAsyncLifetime
 
     public virtual async ValueTask InitializeAsync() => _other = Keep(await TestHost.StartAsync(ConnectionString));
 
-    public virtual async ValueTask DisposeAsync() => await StopHostsAsync();
+    public virtual async ValueTask DisposeAsync()
+    {
+        await StopHostsAsync();
+        GC.SuppressFinalize(this);
+    }
 
     [Fact]
     public async Task Unread_entries_that_MAXLEN_deletes_are_reported_everywhere_for_an_hour()

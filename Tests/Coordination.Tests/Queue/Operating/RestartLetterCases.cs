@@ -88,7 +88,7 @@ public sealed class MemoryRestartLetterTests : RestartLetterCases
 
 public sealed class RedisRestartLetterTests(RedisFixture redis) : RestartLetterCases, IClassFixture<RedisFixture>
 {
-    public override async ValueTask InitializeAsync() => await redis.Redis.OnEachPrimaryAsync("FLUSHALL");
+    public override async ValueTask InitializeAsync() => await redis.FlushAsync();
 
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -100,11 +100,10 @@ internal sealed class ComposeShop : IAsyncDisposable
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        using var process = Process.Start(start)!;
-        var output = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
-        await process.WaitForExitAsync();
-        Assert.True(process.ExitCode == 0, $"Exit code {process.ExitCode} in test{Port}: {script}\n{output[0]}{output[1]}");
-        return output[0].Trim();
+        var result = await Process.RunAndCaptureTextAsync(start);
+        var exitCode = result.ExitStatus.ExitCode;
+        Assert.True(exitCode == 0, $"Exit code {exitCode} in test{Port}: {script}\n{result.StandardOutput}{result.StandardError}");
+        return result.StandardOutput.Trim();
     }
 
     /// <summary>Runs a command of the README with the address of this deployment.</summary>

@@ -33,7 +33,6 @@ internal sealed class AtomicMigrationFactAttribute : FactAttribute
     private static string DescribeServer()
     {
         var program = Environment.GetEnvironmentVariable("REDIS_SERVER") ?? "redis-server";
-        using var server = Process.Start(new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true })!;
-        return server.StandardOutput.ReadToEnd();
+        return Process.RunAndCaptureText(program, ["--version"]).StandardOutput;
     }
 }

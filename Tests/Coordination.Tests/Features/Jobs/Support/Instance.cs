@@ -30,7 +30,7 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
         string connectionString, Action<RedisCoordinationBuilder> add, TimeProvider? clock = null, TimeProvider? leaseClock = null)
     {
         var client = await TestClient.ConnectAsync(connectionString, leaseClock);
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         builder.Services.AddSingleton(client.Deployment).AddSingleton<ILeaseProvider>(client.Leases)
             .AddSingleton(clock ?? TimeProvider.System);
         var log = new LogLines();
@@ -38,8 +38,7 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
 
         // Several tests use one server. With one name, each would count as a release that replaces the jobs of the others.
         add(builder.AddRedisCoordination().Configure(options => options.ApplicationName = $"jobs-{Guid.NewGuid():N}"));
-        var host = builder.Build();
-        await host.StartAsync();
+        var host = await TestHost.BuildAndStartAsync(builder);
         return new Instance(client, host, log);
     }
 

@@ -30,7 +30,7 @@ internal sealed class ReleaseInstance : IAsyncDisposable
         Release = release;
         Code = (IReleaseCode)Activator.CreateInstance(typeof(ReleaseCode<>).MakeGenericType(release.Classes[^1]), release)!;
 
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = TestHost.CreateBuilder();
         Code.Declare(builder.AddRedisCoordination().NamedAfterHost());
         builder.Services.InterceptCommits(CommitAsync);
         connect(builder);

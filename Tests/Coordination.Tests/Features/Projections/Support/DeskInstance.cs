@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Projecting;
 using Microsoft.Extensions.DependencyInjection;

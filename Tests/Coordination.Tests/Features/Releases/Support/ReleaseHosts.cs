@@ -1,5 +1,4 @@
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -63,20 +62,6 @@ public abstract class ReleaseHosts : TestHosts
         => [.. Log.Lines.Where(line => line.Level >= LogLevel.Warning && line.Category == CheckCategory).Select(line => line.Text)];
 
     private protected static string CheckCategory => typeof(ReleaseCheck).FullName!;
-
-    protected static async Task<List<object?>> OnEachPrimaryAsync(LocalDeployment servers, params string[] command)
-    {
-        List<object?> replies = [];
-        foreach (var server in servers.Processes.Values)
-        {
-            if (await server.ExecuteAsync(default, "ROLE") is object?[] and ["master", ..])
-            {
-                replies.Add(await server.ExecuteAsync(default, command));
-            }
-        }
-
-        return replies;
-    }
 
     protected static async Task<HealthReportEntry> ReadinessOfAsync(IHost host)
     {

@@ -1,15 +1,14 @@
 using System.Reflection;
+using AspireRedis.Coordination;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Tests.Support;
+namespace AspireRedis.Harness;
 
 /// <summary>
 /// Makes a cluster look like a single database, for tests that also run on a single server. Sends each command to the shard that stores its
 /// first key. Commands without a key go to the first shard.
 /// </summary>
-#pragma warning disable CA1852 // The proxy is a class that is derived at run time.
-internal class RoutedDatabase : DispatchProxy
-#pragma warning restore CA1852
+public class RoutedDatabase : DispatchProxy
 {
     private RedisDeployment? _deployment;
 

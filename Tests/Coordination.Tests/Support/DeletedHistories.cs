@@ -1,30 +1,10 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
-/// <summary>Sends commands to the primaries of a deployment, without the library.</summary>
-internal static class Primaries
+internal static class DeletedHistories
 {
-    public static async Task<List<RedisProcess>> FindPrimariesAsync(this LocalDeployment servers)
-    {
-        List<RedisProcess> primaries = [];
-        foreach (var server in servers.Processes.Values)
-        {
-            if (await server.ExecuteAsync(default, "ROLE") is object?[] and ["master", ..])
-            {
-                primaries.Add(server);
-            }
-        }
-
-        return primaries;
-    }
-
-    public static async Task<object?[]> OnEachPrimaryAsync(this LocalDeployment servers, params string[] command)
-    {
-        var primaries = await servers.FindPrimariesAsync();
-        return await Task.WhenAll(primaries.Select(server => server.ExecuteAsync(default, command)));
-    }
-
     /// <summary>Removes the keys of deleted histories, after checking that each would expire within an hour.</summary>
     public static async Task ExpireDeletedHistoriesAsync(this LocalDeployment servers)
     {
