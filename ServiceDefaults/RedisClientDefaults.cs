@@ -26,6 +26,12 @@ internal static class RedisClientDefaults
 
                 // This check would fail in a standby region. The library's check 'redis-coordination' also knows replicas and Sentinels.
                 settings.DisableHealthChecks = true;
+
+                // Otherwise, Aspire's client starts the tracing of the whole service, although nothing exports the spans.
+                if (!builder.HasCollector())
+                {
+                    settings.DisableTracing = true;
+                }
             },
             options =>
             {

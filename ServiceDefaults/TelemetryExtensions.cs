@@ -30,7 +30,7 @@ internal static class TelemetryExtensions
         {
             builder.Services.AddOpenTelemetry().WithMetrics(metrics => metrics.AddPrometheusExporter());
         }
-        if (string.IsNullOrEmpty(builder.Configuration["OTEL_EXPORTER_OTLP_ENDPOINT"]))
+        if (!builder.HasCollector())
         {
             // Without a collector, telemetry would be useless, but would still increase the CPU time per order by a third.
             return;
@@ -47,6 +47,9 @@ internal static class TelemetryExtensions
             telemetry.ConfigureResource(resource => resource.AddService(builder.Environment.ApplicationName));
         }
     }
+
+    public static bool HasCollector(this IHostApplicationBuilder builder)
+        => !string.IsNullOrEmpty(builder.Configuration["OTEL_EXPORTER_OTLP_ENDPOINT"]);
 
     /// <summary>Maps <c>/metrics</c> for Prometheus if <c>Metrics:Endpoint</c> is true.</summary>
     public static void MapMetrics(this WebApplication app, string policy)
