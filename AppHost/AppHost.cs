@@ -1,7 +1,7 @@
 using AspireRedis.AppHost;
 
-LocalRun.PrintStartErrorsOnOneLine();
 var builder = DistributedApplication.CreateBuilder(LocalRun.ParseOptions(args));
+builder.PrintStartErrors();
 
 // A primary, two replicas and three Sentinels, unless appsettings.json selects another topology.
 // WithShopSettings adds a Redis user for each service and, if the settings ask for them, TLS, volumes and a standby region.

@@ -9,7 +9,7 @@ namespace AspireRedis.AppHost;
 /// <summary>Lets the shop share a developer's machine with other programs, and with a second attempt to start it.</summary>
 internal static class LocalRun
 {
-    // Tests also build this model. They choose their own ports, use their own folder or none, and need exceptions instead of messages.
+    // Tests also build this model. They choose their own ports, and use their own folder or none.
     private static readonly bool s_isProgram = Assembly.GetEntryAssembly() == typeof(Shop).Assembly;
 
     /// <summary>Returns Aspire's options for a command line, which may contain <c>--no-dashboard</c>.</summary>
@@ -66,24 +66,6 @@ internal static class LocalRun
                 services => ActivatorUtilities.CreateInstance<EndpointsFile>(services, directory, redis, keys, isWithoutRunScript));
         }
         builder.Services.AddHostedService<ServicesStopFirst>();
-    }
-
-    /// <summary>Replaces the stack trace of a wrong setting or a second start with its message.</summary>
-    public static void PrintStartErrorsOnOneLine()
-    {
-        if (!s_isProgram)
-        {
-            return;
-        }
-        var mainThread = Thread.CurrentThread;
-        AppDomain.CurrentDomain.UnhandledException += (_, unhandled) =>
-        {
-            if (unhandled.ExceptionObject is InvalidOperationException error && Thread.CurrentThread == mainThread)
-            {
-                Console.Error.WriteLine($"AppHost: error: {error.Message}");
-                Environment.Exit(1);
-            }
-        };
     }
 
     /// <summary>Acquires the lock that prevents two runs in one folder. <c>./run</c> acquires the same lock before it builds.</summary>

@@ -1,3 +1,5 @@
+using AspireRedis.Harness;
+
 namespace AspireRedis.Packages.Tests;
 
 /// <summary>Uses the template from the packed packages, with the commands of docs/tutorial/get-started.md.</summary>
@@ -8,9 +10,30 @@ public sealed class TemplateTests(PackedPackages packages)
     private const string RestartTest = """
         using System.Net;
         using Aspire.Hosting.Testing;
+        using AspireRedis.Testing;
+        using Microsoft.AspNetCore.Hosting;
+        using Microsoft.AspNetCore.Mvc.Testing;
+        using Microsoft.AspNetCore.TestHost;
+        using Microsoft.Extensions.DependencyInjection;
         using Xunit;
 
         [assembly: Xunit.v3.Parallelization(Mode = Xunit.Sdk.ParallelMode.None)]
+
+        public sealed class TracingTests
+        {
+            [Fact]
+            public async Task Services_without_a_collector_start_no_tracing()
+            {
+                await using var api = new WebApplicationFactory<my_cinema.Api.Seat>().WithWebHostBuilder(UseMemory);
+                await using var worker = new WebApplicationFactory<my_cinema.Worker.SeatDemand>().WithWebHostBuilder(UseMemory);
+
+                Assert.Null(api.Services.GetService(typeof(OpenTelemetry.Trace.TracerProvider)));
+                Assert.Null(worker.Services.GetService(typeof(OpenTelemetry.Trace.TracerProvider)));
+            }
+
+            private static void UseMemory(IWebHostBuilder host)
+                => host.ConfigureTestServices(services => services.UseInMemoryRedis(new InMemoryRedis(new TestClock())));
+        }
 
         public sealed class RestartTests
         {
@@ -54,7 +77,34 @@ public sealed class TemplateTests(PackedPackages packages)
         await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
         var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 
-        Assert.Matches(@"Failed:\s+0, Passed:\s+8,", output);
+        Assert.Matches(@"Failed:\s+0, Passed:\s+9,", output);
         Assert.True(File.Exists(Path.Combine(folder, ".gitignore")));
+    }
+
+    [Fact]
+    public async Task Dotnet_run_prints_the_errors_of_a_start_and_the_addresses()
+    {
+        var folder = await packages.CreateFromTemplateAsync("Theatre");
+        var project = Path.Combine(folder, "Theatre.AppHost");
+        await DotNet.RunAsync(project, "build");
+        string[] settings = [$"--Redis:Mode={RedisMode.Available}", "--KeepData=false"];
+
+        await AppHostRun.AssertErrorIsPrintedAsync(project, "Debug");
+
+        await using (var appHost = AppHostRun.Start(project, "Debug", settings))
+        {
+            using var http = new HttpClient();
+            using var hold = await http.PostAsync($"{await appHost.ReadAddressAsync("api")}/seats/A1/hold?buyer=ann", content: null);
+            hold.EnsureSuccessStatusCode();
+            Assert.Contains("<html", await http.GetStringAsync(await appHost.ReadAddressAsync("Operations")), StringComparison.Ordinal);
+            await appHost.StopAsync();
+        }
+
+        // Without its setting Redis:ApplicationName, the worker refuses to start.
+        await File.WriteAllTextAsync(Path.Combine(folder, "Theatre.Worker", "appsettings.json"), "{}");
+        await using var broken = AppHostRun.Start(project, "Debug", settings);
+        await broken.WaitForOutputAsync("AppHost: error: worker did not start.", AppHostRun.Bound);
+        Assert.DoesNotContain("The application is running.", broken.Output, StringComparison.Ordinal);
+        await broken.StopAsync();
     }
 }

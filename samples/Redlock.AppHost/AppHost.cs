@@ -6,6 +6,7 @@
 //   With three stopped, the holder loses the lock, and nobody gets it until you start a server again.
 
 var builder = DistributedApplication.CreateBuilder(args);
+builder.PrintStartErrors().PrintAddresses();
 
 var nodes = builder.AddRedlockNodes("locks", count: 5);
 

@@ -2,6 +2,8 @@
 using Microsoft.Extensions.Configuration;
 
 var builder = DistributedApplication.CreateBuilder(args);
+builder.PrintStartErrors().PrintAddresses();
+
 var redis = builder.AddRedisServer("redis");
 
 // PostgreSQL runs in a container. Without Docker or Podman, use your own server:

@@ -1,4 +1,5 @@
 var builder = DistributedApplication.CreateBuilder(args);
+builder.PrintStartErrors().PrintAddresses();
 
 var redis = builder.AddRedisSentinel("redis")
     .WithReplicas(2)

@@ -55,8 +55,8 @@ public sealed class PackedPackages : IAsyncLifetime
     /// <summary>Creates an application with <c>dotnet new aspireredis</c>, and returns its folder.</summary>
     public async Task<string> CreateFromTemplateAsync(string name)
     {
-        // The separate store leaves the user's own templates alone.
-        string[] store = ["--debug:custom-hive", Path.Combine(Projects, "installed-templates")];
+        // A store for each application leaves the user's own templates alone, and has the package only once.
+        string[] store = ["--debug:custom-hive", Path.Combine(Projects, "installed-templates", name)];
         var package = Path.Combine(Feed, $"AspireRedis.Templates.{Version}.nupkg");
         await DotNet.RunAsync(Projects, ["new", "install", package, .. store]);
         await DotNet.RunAsync(Projects, ["new", "aspireredis", "-o", name, .. store]);

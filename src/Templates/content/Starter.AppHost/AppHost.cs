@@ -1,4 +1,5 @@
 var builder = DistributedApplication.CreateBuilder(args);
+builder.PrintStartErrors().PrintAddresses();
 
 // For replicas and failover, call AddRedisSentinel or AddRedisCluster instead. The services stay the same.
 var redis = builder.AddRedisServer("redis");
