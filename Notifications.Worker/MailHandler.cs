@@ -7,11 +7,11 @@ using MimeKit;
 
 namespace AspireRedis.Notifications;
 
-/// <summary>Marks a mailbox that has recently received an email about an unpaid order. The id is a hash of the address.</summary>
-[RedisName("notified-mailbox")]
-internal sealed record NotifiedMailbox(string OrderId);
-
-/// <summary>Sends the emails. After a crash, an email may be sent twice, but with the same Message-ID.</summary>
+/// <summary>Sends the emails, as the handler of the consumer group <c>mailers</c>.</summary>
+/// <remarks>
+/// While the worker is down, the events wait in their stream. The library acknowledges an event when this handler returns, and retries
+/// it if the handler throws. After a crash, an email may be sent twice, but with the same Message-ID.
+/// </remarks>
 internal sealed class MailHandler(
     MimeMessageFactory factory,
     IMailTransport transport,
@@ -47,11 +47,11 @@ internal sealed class MailHandler(
         var isSent = await SendAsync(mail, orderId, cancellationToken);
         try
         {
+            // This is not a final commit, because a failed final commit retries the handler, which would send the email again.
             await store.TransactAsync(tx => NoteResultAsync(tx, message, isSent), s_repeatable, cancellationToken);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            // This is not a final commit, because a failed final commit retries the handler, which would send the email again.
             // MailedAt is only used for display.
             logger.LogWarning("Could not store the time of the email about order {OrderId}: {Reason}", orderId, e.Message);
         }
@@ -109,3 +109,7 @@ internal sealed class MailHandler(
         }, s_repeatable, cancellationToken);
     }
 }
+
+/// <summary>Marks a mailbox that has recently received an email about an unpaid order. The id is a hash of the address.</summary>
+[RedisName("notified-mailbox")]
+internal sealed record NotifiedMailbox(string OrderId);

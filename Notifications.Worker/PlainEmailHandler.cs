@@ -11,6 +11,7 @@ internal sealed class PlainEmailHandler(MimeMessageFactory factory, IMailTranspo
 {
     public async Task HandleAsync(PlainEmail message, EventContext context, CancellationToken cancellationToken)
     {
+        // This handler stores nothing, so it needs no commit.
         using var mail = factory.Create(message.Recipient, message.Subject, message.Body, context);
         if (!await transport.SendAsync(mail, cancellationToken))
         {

@@ -1,7 +1,6 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Orders.Demo;
-using AspireRedis.Orders.Limiting;
 using AspireRedis.Orders.Managing;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Orders.Placing;
@@ -25,15 +24,13 @@ internal static class Extensions
 
         builder.Services.AddSingleton<InventoryClient>();
         builder.Services.AddSingleton<OrderStore>();
-        builder.Services.AddSingleton<OrderLimiter>();
         builder.Services.AddSingleton<OrderPlacement>();
         builder.Services.AddSingleton<OrderFeed>();
         builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(Tracing.Source.Name));
-        builder.Services.AddHealthChecks()
-            .AddCheck<InventoryClient>(InventoryClient.Service)
-            .AddCheck<OrderLimiter>("order-queue");
+        builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
+        builder.Services.AddOrderLimiter();
     }
 
     /// <summary>Adds the shop's page, its flash sale and its view of the system. Placing an order needs none of them.</summary>

@@ -1,7 +1,6 @@
 using AspireRedis.Coordination;
 using AspireRedis.Orders;
 using AspireRedis.Orders.Demo;
-using AspireRedis.Orders.Limiting;
 using AspireRedis.Orders.Managing;
 using AspireRedis.Orders.Placing;
 using AspireRedis.ServiceDefaults;
@@ -22,7 +21,7 @@ var app = builder.Build();
 
 app.UseWebDefaults();
 app.UseRateLimiter();
-app.UseMiddleware<OrderLimiterMiddleware>();
+app.UseOrderLimiter();
 app.UseShopPage();
 
 app.MapDefaultEndpoints(Policies.Monitors);

@@ -73,10 +73,6 @@ internal sealed record ProductPage(IReadOnlyList<ProductView> Products, string? 
 [RedisName("stock-change")]
 internal sealed record StockChange(int Quantity);
 
-/// <summary>The channel message that announces a change of a product.</summary>
-[RedisName("product-changed")]
-internal sealed record ProductChanged(string Sku);
-
 internal static class ProductExtensions
 {
     private static readonly RecordIndex<Product, bool> s_isOffered = new("is-offered", product => !product.IsWithdrawn);
@@ -104,12 +100,5 @@ internal static class ProductExtensions
         var offered = store.Query(s_isOffered, true);
         var withdrawn = store.Query(s_isOffered, false);
         return offered.Concat(withdrawn).Select(item => item.Key);
-    }
-
-    /// <summary>Stores a product, and announces the change to the browsers.</summary>
-    public static void Save(this IRedisTransaction tx, Product product)
-    {
-        tx.Set(product.Sku, product);
-        tx.Broadcast(new ProductChanged(product.Sku));
     }
 }

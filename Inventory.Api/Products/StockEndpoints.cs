@@ -14,7 +14,6 @@ internal static class StockEndpoints
 
     private const int RestockQuantity = 3;
 
-    private static readonly TimeSpan s_countingTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_stockChangePeriod = TimeSpan.FromDays(30);
 
     public static void MapStock(this IEndpointRouteBuilder routes)
@@ -41,11 +40,7 @@ internal static class StockEndpoints
             .WithSummary("Sets the stock to the number of counted items, including reserved ones.")
             .WithDescription($"{AboutIds} Send the product's ETag from before the count as If-Match. The status is then 412 "
                 + "if the product has changed, for example through a sale.");
-        stock.MapPost("/products/{sku}/stocktake", TakeStockAsync)
-            .RequireAuthorization(Policies.Services)
-            .ProducesProblem(StatusCodes.Status404NotFound)
-            .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.")
-            .WithDescription(ProductEndpoints.ForServices);
+        Stocktake.Map(stock);
         if (routes.ServiceProvider.GetRequiredService<IHostEnvironment>().IsDevelopment())
         {
             stock.MapPost("/products/{sku}/restock", RestockAsync)
@@ -95,24 +90,6 @@ internal static class StockEndpoints
             tx.Set(changeId, change, s_stockChangePeriod);
             return TypedResults.Ok(product.ToView());
         }, options, http.RequestAborted);
-    }
-
-    private static async Task<Results<Ok<ProductView>, ProblemHttpResult>> TakeStockAsync(
-        string sku,
-        IRedisStore store,
-        ILeaseProvider leases,
-        ShopPartitions partitions,
-        CancellationToken cancellationToken)
-    {
-        if (await store.FindProductAsync(sku, cancellationToken) is null)
-        {
-            return ProductEndpoints.UnknownSku(sku);
-        }
-        var name = partitions.StockLockOf(sku);
-        await using var lease = await leases.AcquireAsync(name, cancellationToken: cancellationToken);
-        await Task.Delay(s_countingTime, cancellationToken);
-        var product = await store.GetAsync<Product>(sku, cancellationToken);
-        return TypedResults.Ok(product!.ToView());
     }
 
     private static Task RestockAsync(

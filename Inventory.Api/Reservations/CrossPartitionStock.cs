@@ -4,6 +4,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Inventory.Reservations;
 
 /// <summary>Reserves products that are in different partitions, so that no single transaction can change them all.</summary>
+/// <remarks>It runs only if <c>Orders:Partitions</c> is above 1, as on a cluster. Otherwise, <see cref="Stock"/> suffices.</remarks>
 internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILeaseProvider leases, ShopPartitions partitions)
 {
     public bool IsNeededFor(IEnumerable<ReservationLine> lines) => lines.DistinctBy(PartitionOf).Count() > 1;

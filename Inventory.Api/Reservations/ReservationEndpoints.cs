@@ -41,6 +41,8 @@ internal static class ReservationEndpoints
 
         // This read is awaited later, so that it shares a round trip with those of the stock.
         var buyer = new Buyer(orderId, request.Holder, quotas.GetAbandonedAsync(request.Holder, cancellationToken));
+
+        // By default, the shop has one partition, so Stock reserves the items.
         var unordered = crossPartition.IsNeededFor(request.Lines)
             ? await crossPartition.ReserveAsync(buyer, request.Lines, cancellationToken)
             : await stock.ReserveAsync(buyer, request.Lines, cancellationToken);
@@ -48,14 +50,29 @@ internal static class ReservationEndpoints
         var checks = request.Lines
             .SelectMany(line => unordered.Where(check => check.Line == line))
             .ToList();
-        var refused = checks.Find(check => check.IsRefused);
-        if (refused is not null)
+        return Answer(orderId, checks);
+    }
+
+    /// <summary>Returns the reservation, or the problem of the first line that was refused.</summary>
+    private static Results<Ok<Reservation>, ValidationProblem, ProblemHttpResult> Answer(string orderId, List<LineCheck> checks)
+    {
+        List<OrderedLine> lines = [];
+        foreach (var check in checks)
         {
-            return Explain(refused, checks);
+            switch (check)
+            {
+                case AvailableLine(var line, var product):
+                    lines.Add(new OrderedLine(line.Sku, line.Quantity, product.Price));
+                    break;
+                case AlreadyReservedLine(var line, var unitPrice):
+                    lines.Add(new OrderedLine(line.Sku, line.Quantity, unitPrice));
+                    break;
+                case RepricedLine repriced:
+                    return PriceChanged(repriced, checks);
+                case RefusedLine refused:
+                    return Explain(refused);
+            }
         }
-        var lines = checks
-            .Select(check => new OrderedLine(check.Line.Sku, check.Line.Quantity, check.UnitPrice))
-            .ToList();
         return TypedResults.Ok(new Reservation(orderId, lines));
     }
 
@@ -70,13 +87,12 @@ internal static class ReservationEndpoints
         return index < 0 ? null : lines[index].Sku;
     }
 
-    private static ProblemHttpResult Explain(LineCheck refused, List<LineCheck> checks)
+    private static ProblemHttpResult Explain(RefusedLine refused)
     {
         var sku = refused.Line.Sku;
-        return refused.Refusal switch
+        return refused.Reason switch
         {
             Refusal.UnknownSku => ProductEndpoints.UnknownSku(sku),
-            Refusal.PriceChanged => PriceChanged(refused, checks),
             Refusal.OutOfStock => Conflict(
                 ProblemTypes.OutOfStock,
                 "Out of stock",
@@ -96,15 +112,16 @@ internal static class ReservationEndpoints
         };
     }
 
-    private static ProblemHttpResult PriceChanged(LineCheck first, List<LineCheck> checks)
+    private static ProblemHttpResult PriceChanged(RepricedLine first, List<LineCheck> checks)
     {
         var detail = string.Create(
             CultureInfo.InvariantCulture,
-            $"The price of '{first.Line.Sku}' is now {first.UnitPrice:0.00}.");
+            $"The price of '{first.Line.Sku}' is now {first.CurrentPrice:0.00}.");
         var problem = Conflict(ProblemTypes.PriceChanged, "Price changed", detail);
         problem.ProblemDetails.Extensions["prices"] = checks
-            .Where(check => check.Refusal == Refusal.PriceChanged)
-            .ToDictionary(check => check.Line.Sku, check => check.UnitPrice);
+            .Select(check => check.Value)
+            .OfType<RepricedLine>()
+            .ToDictionary(repriced => repriced.Line.Sku, repriced => repriced.CurrentPrice);
         return problem;
     }
 

@@ -5,11 +5,8 @@ using AspireRedis.Inventory.Sales;
 
 namespace AspireRedis.Inventory.Reservations;
 
-/// <summary>
-/// Ends reservations: sells the items of paid orders, and returns the others to stock. The products may be in different partitions, so
-/// one final commit cannot change them all. Each has a repeatable transaction instead.
-/// A duplicate event finds no open reservation, and changes nothing.
-/// </summary>
+/// <summary>Ends reservations: sells the items of paid orders, and returns the others to stock.</summary>
+/// <remarks>A duplicate event finds no open reservation, and changes nothing. So each transaction is repeatable.</remarks>
 internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Quotas quotas, TimeProvider clock)
     : IBatchHandler<OrderPaid>, IEventHandler<ReservationPaid>, IEventHandler<OrderEnded>
 {
@@ -18,6 +15,7 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Q
 
     public Task HandleAsync(EventBatch<OrderPaid> batch, CancellationToken cancellationToken)
     {
+        // One final commit cannot span the partitions of all products, so each product has its own transaction.
         var ordersBySku =
             from paid in batch.Events
             from line in paid.Message.Lines
@@ -28,11 +26,13 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Q
 
     public Task HandleAsync(ReservationPaid message, EventContext context, CancellationToken cancellationToken)
     {
+        // The event comes from the partition of the order, so its final commit could not change the product.
         return EndAsync(message.Sku, [message.OrderId], isSold: true, cancellationToken);
     }
 
     public async Task HandleAsync(OrderEnded message, EventContext context, CancellationToken cancellationToken)
     {
+        // One final commit cannot span the partitions of all products, so each product has its own transaction.
         var returns = message.Skus.Select(sku => EndAsync(sku, [message.OrderId], isSold: false, cancellationToken));
         var results = await Task.WhenAll(returns);
         var returned = results.SelectMany(items => items).ToList();

@@ -19,7 +19,7 @@ internal sealed class Stock(
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
-        // 1. Name the locks of the products. Buyers acquire these locks, in FIFO order, only under contention.
+        // 1. Name the locks of the products. The library acquires them, in FIFO order, only under contention, as during a Stocktake.
         var locked = new RedisTransactionOptions { Locks = LocksOf(lines), Timeout = LockTimeout };
         return store.TransactAsync(async tx =>
         {
@@ -51,11 +51,11 @@ internal sealed class Stock(
         var overdueAt = clock.GetUtcNow() + options.Value.UnplacedOrderTimeout;
         foreach (var check in checks)
         {
-            if (check.ProductToReserve is not { } product)
+            if (check is not AvailableLine(var line, var product))
             {
                 continue;
             }
-            var items = new ReservedItems(check.Line.Quantity, check.UnitPrice, buyer.Holder, overdueAt);
+            var items = new ReservedItems(line.Quantity, product.Price, buyer.Holder, overdueAt);
             tx.Set(ReservedItems.IdOf(product.Sku, buyer.OrderId), items);
             tx.Save(product with { Reserved = product.Reserved + items.Quantity });
             await Quotas.AddUnpaidAsync(tx, product.Sku, buyer.Holder, items.Quantity);
@@ -72,24 +72,30 @@ internal sealed class Stock(
         var earlier = await readingEarlier;
 
         // A repeated request finds its earlier reservation.
+        if (earlier?.Quantity == line.Quantity)
+        {
+            return new AlreadyReservedLine(line, earlier.UnitPrice);
+        }
         if (earlier is not null)
         {
-            var differs = earlier.Quantity != line.Quantity;
-            return new LineCheck(line, earlier.UnitPrice, differs ? Refusal.QuantityDiffers : null);
+            return new RefusedLine(line, Refusal.QuantityDiffers);
         }
         if (product is null || product.IsWithdrawn)
         {
-            return new LineCheck(line, UnitPrice: 0, Refusal.UnknownSku);
+            return new RefusedLine(line, Refusal.UnknownSku);
         }
         if (line.ExpectedPrice is not null && line.ExpectedPrice != product.Price)
         {
-            return new LineCheck(line, product.Price, Refusal.PriceChanged);
+            return new RepricedLine(line, product.Price);
         }
         if (line.Quantity > product.Available)
         {
-            return new LineCheck(line, product.Price, Refusal.OutOfStock);
+            return new RefusedLine(line, Refusal.OutOfStock);
         }
-        var refusal = await quotas.CheckAsync(buyer, product, unpaid + line.Quantity);
-        return new LineCheck(line, product.Price, refusal) { ProductToReserve = product };
+        if (await quotas.CheckAsync(buyer, product, unpaid + line.Quantity) is { } refusal)
+        {
+            return new RefusedLine(line, refusal);
+        }
+        return new AvailableLine(line, product);
     }
 }

@@ -2,8 +2,8 @@ using System.ComponentModel.DataAnnotations;
 using System.Diagnostics;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Orders.Limiting;
 using AspireRedis.Orders.Placing;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 using OpenTelemetry;
 

@@ -28,12 +28,4 @@ internal sealed class OrderOptions
     /// <summary>Gets or sets the time from placing an order until it is cancelled if it is still unpaid. Default 15 min.</summary>
     [Range(typeof(TimeSpan), "00:00:01", "1.00:00:00")]
     public TimeSpan PaymentTimeout { get; set; } = TimeSpan.FromMinutes(15);
-
-    /// <summary>Gets or sets the number of orders that an instance places at once, not counting stalled ones. Default 64.</summary>
-    [Range(1, 1_000_000)]
-    public int MaxConcurrency { get; set; } = 64;
-
-    /// <summary>Gets or sets the number of further orders that may wait, and also that for each busy product. Default 500.</summary>
-    [Range(0, int.MaxValue)]
-    public int MaxQueueLength { get; set; } = 500;
 }

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders;
 
-/// <summary>Stores orders. One transaction updates an order, publishes its events and sets its timer.</summary>
+/// <summary>Reads and changes orders. One transaction updates an order, publishes its events and sets its timer.</summary>
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
 {
     /// <summary>The index of the orders that were paid, sorted by the time of their last step.</summary>
@@ -46,14 +46,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         CancellationToken cancellationToken)
     {
         return store.Query(s_ofCustomer, userId).Descending().ToPageAsync(limit, cursor, cancellationToken);
-    }
-
-    /// <summary>Stores a new order, and publishes its event.</summary>
-    public static void Place(IRedisTransaction tx, Order order, Recipient recipient)
-    {
-        tx.Set(order.OrderId, order);
-        tx.Set(order.OrderId, recipient);
-        tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total));
     }
 
     /// <summary>Passes a trigger to an order's state machine, and commits the result.</summary>
@@ -104,6 +96,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     }
 
     /// <summary>Deletes an order, unless its status has changed since it was read.</summary>
+    /// <remarks>The transaction is repeatable, because a job deletes many orders, and a second deletion does no harm.</remarks>
     public Task DeleteAsync(Order order, CancellationToken cancellationToken)
     {
         return store.TransactAsync(async tx =>

@@ -34,11 +34,14 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
                 orders.ThrowIfBeyondRetention(message.OrderId, context.OccurredAt);
             }
         }
+
+        // A transaction can run twice, so the gateway is called before it. This final commit also marks the event as handled.
         await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, TriggerOf(isAuthorized)), cancellationToken);
     }
 
     public async Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
     {
+        // This handler changes only Redis, so all of it is one transaction, which takes effect once.
         var trigger = TriggerOf(message.IsAuthorized);
         var order = await orders.ApplyAsync(tx, message.OrderId, trigger);
         if (!order.WasPlaced && message.IsAuthorized)
@@ -49,6 +52,7 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
 
     public async Task HandleAsync(RefundRequested message, EventContext context, CancellationToken cancellationToken)
     {
+        // The refund is outside Redis, so it comes first. After a crash before the final commit, both are repeated.
         await gateway.RefundAsync(message.OrderId, cancellationToken);
         await context.CommitAsync(
             tx => orders.ApplyAsync(tx, message.OrderId, OrderTrigger.PaymentRefunded),

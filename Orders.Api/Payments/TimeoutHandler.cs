@@ -12,6 +12,7 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
 {
     public Task HandleAsync(ReservationOverdue message, IRedisTransaction tx, EventContext context)
     {
+        // This handler changes only Redis, so all of it is one transaction, which takes effect once.
         return orders.RemindAsync(tx, message.OrderId, message.Sku);
     }
 
@@ -25,6 +26,8 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
         // The customer may have paid in time although the report has not arrived, for example because this service was down.
         var isAuthorized = await TryGetResultAsync(order.OrderId, cancellationToken);
         var trigger = isAuthorized is null ? OrderTrigger.PaymentOverdue : PaymentHandler.TriggerOf(isAuthorized);
+
+        // A transaction can run twice, so the gateway is called before it. This final commit also marks the event as handled.
         await context.CommitAsync(tx => orders.ApplyAsync(tx, order.OrderId, trigger), cancellationToken);
     }
 

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.Orders.Placing;
 
 /// <summary>Either a reservation, or the reason why Inventory.Api has refused it.</summary>
-internal sealed record ReservationAnswer(Reservation? Reservation, ProblemDetails? Refusal);
+internal union ReservationAnswer(Reservation, ProblemDetails);
 
 /// <summary>Calls Inventory.Api. All requests can be repeated safely, and the HTTP client retries them.</summary>
 internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider clock) : IHealthCheck
@@ -19,6 +19,30 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     // One client is enough for the lifetime of the service, because its handler replaces old connections by itself.
     private readonly HttpClient _http = clients.CreateClient(Service);
     private volatile Outage? _outage;
+
+    /// <summary>Reserves either all items or none. In Inventory.Api, <c>ReservationEndpoints</c> handles the request.</summary>
+    /// <param name="orderId">The order id.</param>
+    /// <param name="request">The items to reserve, and the customer or address whose quota they use.</param>
+    /// <param name="customerLeft">The token after which no retry begins. It does not cancel the running attempt.</param>
+    public async Task<ReservationAnswer> ReserveAsync(string orderId, ReservationRequest request, CancellationToken customerLeft)
+    {
+        // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
+        var json = JsonSerializer.Serialize(request, JsonSerializerOptions.Web);
+        using var message = new HttpRequestMessage(HttpMethod.Put, $"/reservations/{orderId}");
+        message.Content = new StringContent(json, encoding: null, "application/json");
+        message.StopRetriesOn(customerLeft);
+        using var response = await SendAsync(message);
+        if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
+        {
+            return await ReadAsync<ProblemDetails>(response);
+        }
+        if (response.StatusCode == HttpStatusCode.ServiceUnavailable)
+        {
+            throw new ServiceUnavailableException("Inventory.Api", response.Headers.RetryAfter?.Delta);
+        }
+        response.EnsureSuccessStatusCode();
+        return await ReadAsync<Reservation>(response);
+    }
 
     /// <summary>
     /// Reports degraded after a reservation request has failed, until the next one succeeds or five minutes
@@ -37,30 +61,10 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         return Task.FromResult(HealthCheckResult.Healthy());
     }
 
-    /// <summary>Reserves either all items or none.</summary>
-    /// <param name="orderId">The order id.</param>
-    /// <param name="request">The items to reserve, and the customer or address whose quota they use.</param>
-    /// <param name="customerLeft">The token after which no retry begins. It does not cancel the running attempt.</param>
-    public async Task<ReservationAnswer> ReserveAsync(string orderId, ReservationRequest request, CancellationToken customerLeft)
+    private static async Task<T> ReadAsync<T>(HttpResponseMessage response)
     {
-        // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
-        var json = JsonSerializer.Serialize(request, JsonSerializerOptions.Web);
-        using var message = new HttpRequestMessage(HttpMethod.Put, $"/reservations/{orderId}");
-        message.Content = new StringContent(json, encoding: null, "application/json");
-        message.StopRetriesOn(customerLeft);
-        using var response = await SendAsync(message);
-        if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
-        {
-            var refusal = await response.Content.ReadFromJsonAsync<ProblemDetails>(CancellationToken.None);
-            return new ReservationAnswer(Reservation: null, refusal);
-        }
-        if (response.StatusCode == HttpStatusCode.ServiceUnavailable)
-        {
-            throw new ServiceUnavailableException("Inventory.Api", response.Headers.RetryAfter?.Delta);
-        }
-        response.EnsureSuccessStatusCode();
-        var reservation = await response.Content.ReadFromJsonAsync<Reservation>(CancellationToken.None);
-        return new ReservationAnswer(reservation, Refusal: null);
+        var body = await response.Content.ReadFromJsonAsync<T>(CancellationToken.None);
+        return body ?? throw new JsonException("Inventory.Api answered with the body 'null'.");
     }
 
     private async Task<HttpResponseMessage> SendAsync(HttpRequestMessage message)

@@ -1,31 +1,14 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
-
-/// <summary>An order that has yet to be placed.</summary>
-/// <param name="Id">The order id, which is the same in each repetition of the request.</param>
-/// <param name="Request">What the customer wants.</param>
-/// <param name="Holder">The customer or network address whose quotas apply.</param>
-/// <param name="Durability">The durability of the commit; null for the default.</param>
-internal sealed record NewOrder(string Id, PlaceOrderRequest Request, string Holder, Durability? Durability = null)
-{
-    /// <summary>Gets the token that is cancelled when the customer disconnects. It stops only the retries of the reservation.</summary>
-    public CancellationToken CustomerLeft { get; init; }
-}
-
-/// <summary>Runs the transaction that stores an order.</summary>
-/// <remarks>
-/// <c>POST /orders</c> uses <c>CommitAsync</c>, which also stores the response. The flash sale uses <c>TransactAsync</c>.
-/// </remarks>
-internal delegate Task<IResult> RunOrderTransaction(Func<IRedisTransaction, Task<IResult>> change);
 
 /// <summary>Places the orders of <c>POST /orders</c> and of the flash sale.</summary>
 internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore store, TimeProvider clock)
 {
     public async Task<IResult> PlaceAsync(NewOrder wanted, RunOrderTransaction transactAsync)
     {
-        var request = wanted.Request;
         var level = wanted.Durability ?? await store.GetDefaultDurabilityAsync();
 
         // 1. A repeated request keeps its id even after its idempotency key has expired. It must not reserve the items again.
@@ -36,25 +19,28 @@ internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore stor
         }
 
         // 2. Inventory.Api reserves all items or none. If this request fails afterwards, its job 'reminders' returns them to stock.
-        var answer = await inventory.ReserveAsync(wanted.Id, new ReservationRequest(request.Lines, wanted.Holder), wanted.CustomerLeft);
-        if (answer.Reservation is null)
+        var items = new ReservationRequest(wanted.Request.Lines, wanted.Holder);
+        var answer = await inventory.ReserveAsync(wanted.Id, items, wanted.CustomerLeft);
+        return answer switch
         {
-            return TypedResults.Problem(answer.Refusal!);
-        }
-
-        // 3. One commit stores the order, and publishes its event.
-        var firstStep = new OrderStep(OrderStatus.Placed, clock.GetUtcNow());
-        var order = new Order(wanted.Id, request.UserId, answer.Reservation.Lines, [firstStep]);
-        return await transactAsync(tx => StoreUnlessDuplicateAsync(tx, order, request.Email, level));
+            Reservation reservation => await transactAsync(tx => StoreAsync(tx, wanted, reservation, level)),
+            ProblemDetails refusal => TypedResults.Problem(refusal),
+        };
     }
 
-    private static async Task<IResult> StoreUnlessDuplicateAsync(IRedisTransaction tx, Order order, string email, Durability level)
+    private async Task<IResult> StoreAsync(IRedisTransaction tx, NewOrder wanted, Reservation reservation, Durability level)
     {
-        if (await tx.GetAsync<Order>(order.OrderId) is { } earlier)
+        if (await tx.GetAsync<Order>(wanted.Id) is { } earlier)
         {
             return RespondWithEarlier(earlier, level);
         }
-        OrderStore.Place(tx, order, new Recipient(SendableEmailAttribute.ToAscii(email)!));
+
+        // 3. One transaction stores the order and publishes its event, so no crash can separate them. PaymentHandler gets the event.
+        var request = wanted.Request;
+        var order = new Order(wanted.Id, request.UserId, reservation.Lines, [new OrderStep(OrderStatus.Placed, clock.GetUtcNow())]);
+        tx.Set(order.OrderId, order);
+        tx.Set(order.OrderId, new Recipient(SendableEmailAttribute.ToAscii(request.Email)!));
+        tx.Publish(new OrderPlaced(order.OrderId, request.UserId, order.Total));
         return TypedResults.Created($"/orders/{order.OrderId}", Describe(order, level));
     }
 
@@ -96,3 +82,20 @@ internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore stor
         return new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
     }
 }
+
+/// <summary>An order that has yet to be placed.</summary>
+/// <param name="Id">The order id, which is the same in each repetition of the request.</param>
+/// <param name="Request">What the customer wants.</param>
+/// <param name="Holder">The customer or network address whose quotas apply.</param>
+/// <param name="Durability">The durability of the commit; null for the default.</param>
+internal sealed record NewOrder(string Id, PlaceOrderRequest Request, string Holder, Durability? Durability = null)
+{
+    /// <summary>Gets the token that is cancelled when the customer disconnects. It stops only the retries of the reservation.</summary>
+    public CancellationToken CustomerLeft { get; init; }
+}
+
+/// <summary>Runs the transaction that stores an order.</summary>
+/// <remarks>
+/// <c>POST /orders</c> uses <c>CommitAsync</c>, which also stores the response. The flash sale uses <c>TransactAsync</c>.
+/// </remarks>
+internal delegate Task<IResult> RunOrderTransaction(Func<IRedisTransaction, Task<IResult>> change);

@@ -2,37 +2,29 @@ using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Orders.Limiting;
 using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Authentication;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
 
-/// <summary>Handles <c>POST /orders</c>.</summary>
+/// <summary>Handles <c>POST /orders</c>, and passes the order to <see cref="OrderPlacement"/>.</summary>
 /// <remarks>
-/// A request passes through the rate limiter and <see cref="OrderLimiterMiddleware"/>.
-/// It then claims its idempotency key, from which the order id is derived. Filters check the body and the customer. Finally,
-/// <see cref="OrderPlacement"/> reserves the items and commits the order.
+/// A request first passes the limits for its client and for this instance. It then claims its idempotency key, from which the order id
+/// is derived. Filters check the body and the customer.
 /// </remarks>
 internal static class PlaceOrderEndpoint
 {
-    private const string Name = "PlaceOrder";
     private const string DurabilityHeader = "Durability";
-
-    public static bool Handles(HttpContext http)
-        => http.GetEndpoint()?.Metadata.GetMetadata<IEndpointNameMetadata>()?.EndpointName == Name;
-
-    public static bool IsReplayed(HttpContext http) => http.Response.Headers.ContainsKey("Idempotent-Replayed");
 
     public static void MapPlaceOrder(this IEndpointRouteBuilder routes)
     {
         var partitions = routes.ServiceProvider.GetRequiredService<ShopPartitions>();
         routes.MapPost("/orders", HandleAsync)
-            .WithName(Name)
+            .WithName("PlaceOrder")
             .AllowAnonymous()
             .RequireRateLimiting("orders")
+            .LimitConcurrentOrders<PlaceOrderRequest>(order => order.FindValidSkus())
             .RequireIdempotencyKey(key =>
             {
                 key.IsOptional = true;
@@ -46,7 +38,6 @@ internal static class PlaceOrderEndpoint
                 key.Durability = http => ParseDurability(http.Request.Headers[DurabilityHeader]);
             })
             .AddEndpointFilter(CheckCustomerAsync)
-            .Accepts<PlaceOrderRequest>("application/json")
             .Produces<PlacedOrder>(StatusCodes.Status201Created)
             .Produces<PlacedOrder>(StatusCodes.Status200OK)
             .ProducesProblem(StatusCodes.Status401Unauthorized)
@@ -69,13 +60,15 @@ internal static class PlaceOrderEndpoint
         [Description("With 'region', the response waits until the standby region has the order.")]
         string? durability,
         HttpContext http,
+        CustomerConnection connection,
         IIdempotentRequest idempotency,
         OrderPlacement placement,
         Pseudonyms pseudonyms)
     {
         var holder = pseudonyms.Of(http.CallerName());
-        var connection = http.Features.GetRequiredFeature<CustomerConnection>();
         var order = new NewOrder(idempotency.Id, body, holder, ParseDurability(durability)) { CustomerLeft = connection.Closed };
+
+        // The commit also stores the response, so a repeated request gets it again, and places no second order.
         return await placement.PlaceAsync(order, async change => await idempotency.CommitAsync(change));
     }
 

@@ -1,7 +1,5 @@
 using System.ComponentModel.DataAnnotations;
-using System.Text.Json;
 using AspireRedis.Contracts;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace AspireRedis.Orders.Placing;
 
@@ -25,35 +23,12 @@ public sealed record PlaceOrderRequest(
 {
     internal const int MaxLines = 20;
 
-    /// <summary>Parses the body once, for both the limiter and the endpoint. Returns null if there is none.</summary>
-    /// <exception cref="BadHttpRequestException">The body is not valid JSON.</exception>
-    public static async ValueTask<PlaceOrderRequest?> BindAsync(HttpContext http)
+    /// <summary>Returns the valid SKUs of a request that has not been validated yet, and so may have null anywhere.</summary>
+    internal IEnumerable<string> FindValidSkus()
     {
-        if (http.Features.Get<PlaceOrderRequest>() is { } parsed)
-        {
-            return parsed;
-        }
-        if (http.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: false })
-        {
-            return null;
-        }
-        if (!http.Request.HasJsonContentType())
-        {
-            throw new BadHttpRequestException("The body is not JSON.", StatusCodes.Status415UnsupportedMediaType);
-        }
-
-        // The idempotency key needs the hash of the body.
-        http.Request.EnableBuffering(bufferThreshold: int.MaxValue);
-        try
-        {
-            var order = await http.Request.ReadFromJsonAsync<PlaceOrderRequest>(http.RequestAborted);
-            http.Features.Set(order);
-            return order ?? throw new BadHttpRequestException("The body is null.");
-        }
-        catch (JsonException e)
-        {
-            throw new BadHttpRequestException("The body is not valid.", e);
-        }
+        var lines = Lines ?? [];
+        var skus = lines.Take(MaxLines).Select(line => line?.Sku).OfType<string>();
+        return skus.Where(Sku.IsValid);
     }
 }
 

@@ -3,6 +3,10 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Contracts;
 
 /// <summary>The partitions of the shop. The order id selects the partition of an order, and the SKU that of a product.</summary>
+/// <remarks>
+/// Each partition is a hash tag in its keys, as in <c>order:{orders:3}:ID</c>. A cluster keeps these keys on one shard, so one transaction
+/// can change them together.
+/// </remarks>
 /// <param name="count">The number of partitions. All services need the same number, and it cannot change while there is data.</param>
 public sealed class ShopPartitions(int count)
 {

@@ -17,6 +17,20 @@ public sealed partial class LinkTests
         => SourceTreeTests.AssertNone(SourceTree.Files(".cs", ".lua", ".txt", "").SelectMany(file => Reference().Matches(Text(file))
             .Where(reference => !Exists("", reference.Value, file)).Select(reference => $"{file}: {reference.Value}")));
 
+    [Fact]
+    public void Code_that_the_table_of_patterns_names_is_on_the_first_screen_of_its_file()
+    {
+        var links = LinkToCode().Matches(Text("README.md"));
+
+        Assert.NotEmpty(links);
+        SourceTreeTests.AssertNone(links.Where(link => !IsOnFirstScreen(link)).Select(link => link.Value));
+
+        static bool IsOnFirstScreen(Match link) => SourceTree.Lines(link.Groups["file"].Value)
+            .Take(45)
+            .Where(line => !line.TrimStart().StartsWith("//", StringComparison.Ordinal))
+            .Any(line => line.Contains(link.Groups["code"].Value, StringComparison.Ordinal));
+    }
+
     private static bool Exists(string folder, string target, string source)
     {
         var parts = target.Split('#', 2);
@@ -36,6 +50,9 @@ public sealed partial class LinkTests
 
     [GeneratedRegex(@"\]\((?<target>[^)\s]+)\)|\bsrc(set)?=""(?<target>[^""]+)""")]
     private static partial Regex Link();
+
+    [GeneratedRegex(@"\[`(?<code>[^`]+)`\]\((?<file>[^)]+\.(cs|json))\)")]
+    private static partial Regex LinkToCode();
 
     [GeneratedRegex(@"\bdocs/[\w/-]+\.md(#[\w-]+)?")]
     private static partial Regex Reference();

@@ -14,6 +14,26 @@ internal sealed class Contender([FromKeyedServices("locks")] ILeaseProvider redl
     /// <summary>Gets a value indicating whether the last attempt has failed because too few servers voted.</summary>
     public bool LacksMajority { get; private set; }
 
+    private async Task TakeTurnAsync(CancellationToken stoppingToken)
+    {
+        // The lease is granted when a majority of the five servers has voted for it.
+        var options = new LeaseOptions { Ttl = Ttl, WaitTimeout = Ttl };
+        await using var lease = await redlock.TryAcquireAsync("nightly-report", options, stoppingToken);
+        if (lease is null)
+        {
+            return;
+        }
+
+        logger.LogInformation("Acquired the lock with the fencing token {FencingToken}.", lease.FencingToken);
+        FencingToken = lease.FencingToken;
+        LacksMajority = false;
+
+        // The work must stop if a majority of the servers no longer renews the lease.
+        using var working = CancellationTokenSource.CreateLinkedTokenSource(lease.LostToken, stoppingToken);
+        await Task.Delay(s_workPeriod, working.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        FencingToken = null;
+    }
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         while (!stoppingToken.IsCancellationRequested)
@@ -31,24 +51,5 @@ internal sealed class Contender([FromKeyedServices("locks")] ILeaseProvider redl
 
             await Task.Delay(s_restPeriod, stoppingToken);
         }
-    }
-
-    private async Task TakeTurnAsync(CancellationToken stoppingToken)
-    {
-        var options = new LeaseOptions { Ttl = Ttl, WaitTimeout = Ttl };
-        await using var lease = await redlock.TryAcquireAsync("nightly-report", options, stoppingToken);
-        if (lease is null)
-        {
-            return;
-        }
-
-        logger.LogInformation("Acquired the lock with the fencing token {FencingToken}.", lease.FencingToken);
-        FencingToken = lease.FencingToken;
-        LacksMajority = false;
-
-        // The work must stop if a majority of the servers no longer renews the lease.
-        using var working = CancellationTokenSource.CreateLinkedTokenSource(lease.LostToken, stoppingToken);
-        await Task.Delay(s_workPeriod, working.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        FencingToken = null;
     }
 }

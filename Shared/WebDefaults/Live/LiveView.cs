@@ -21,9 +21,6 @@ public abstract class LiveView<TMessage, TValue>(IChannels channels) : IChannelH
     private IAsyncDisposable? _subscription;
     private int _watchers;
 
-    /// <summary>Reads the value with a key.</summary>
-    public abstract Task<TValue> ReadAsync(string key);
-
     /// <inheritdoc/>
     public Task HandleAsync(TMessage message, CancellationToken cancellationToken)
     {
@@ -32,6 +29,21 @@ public abstract class LiveView<TMessage, TValue>(IChannels channels) : IChannelH
             reading.Outdated.TrySetResult();
         }
         return Task.CompletedTask;
+    }
+
+    /// <summary>Subscribes to the channel for the first browser. Each message then calls <see cref="HandleAsync"/>.</summary>
+    private async Task JoinAsync(CancellationToken cancellationToken)
+    {
+        await _subscribing.WaitAsync(cancellationToken);
+        try
+        {
+            _subscription ??= await channels.SubscribeAsync(this, cancellationToken);
+            _watchers++;
+        }
+        finally
+        {
+            _subscribing.Release();
+        }
     }
 
     /// <inheritdoc/>
@@ -43,6 +55,9 @@ public abstract class LiveView<TMessage, TValue>(IChannels channels) : IChannelH
         }
         return Task.CompletedTask;
     }
+
+    /// <summary>Reads the value with a key.</summary>
+    public abstract Task<TValue> ReadAsync(string key);
 
     /// <summary>Returns the key of the value that a message concerns.</summary>
     protected abstract string KeyOf(TMessage message);
@@ -73,20 +88,6 @@ public abstract class LiveView<TMessage, TValue>(IChannels channels) : IChannelH
         finally
         {
             await LeaveAsync();
-        }
-    }
-
-    private async Task JoinAsync(CancellationToken cancellationToken)
-    {
-        await _subscribing.WaitAsync(cancellationToken);
-        try
-        {
-            _subscription ??= await channels.SubscribeAsync(this, cancellationToken);
-            _watchers++;
-        }
-        finally
-        {
-            _subscribing.Release();
         }
     }
 

@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
-using AspireRedis.Orders;
-using AspireRedis.Orders.Limiting;
+using AspireRedis.WebDefaults;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Time.Testing;
@@ -12,7 +11,7 @@ namespace AspireRedis.Shop.Tests.Orders;
 public sealed class OrderLimiterTests : IDisposable
 {
     private readonly FakeTimeProvider _clock = new();
-    private readonly OrderOptions _options = new();
+    private readonly OrderLimiterOptions _options = new();
     private readonly TaskCompletionSource<bool> _pause = new();
     private readonly OrderLimiter _limiter;
 

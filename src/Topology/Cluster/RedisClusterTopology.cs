@@ -97,7 +97,7 @@ internal sealed class RedisClusterTopology : NodeLayout
         text.Line("cluster-require-full-coverage", "no");
         // Otherwise, a replica could move to another shard and leave its own shard without a replica.
         text.Line("cluster-allow-replica-migration", "no");
-        text.Persistence(Options.Persistence);
+        text.RawAll(PersistenceSettings.Of(Options.Persistence));
         text.ReplicationAndMemory();
         text.RawAll(Options.ServerSettings);
         return text.ToString();

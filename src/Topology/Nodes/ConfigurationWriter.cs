@@ -60,27 +60,6 @@ internal sealed class ConfigurationWriter
         }
     }
 
-    public void Persistence(RedisPersistence persistence)
-    {
-        switch (persistence)
-        {
-            case RedisPersistence.None:
-                Raw("save \"\"");
-                Raw("appendonly no");
-                break;
-            case RedisPersistence.Rdb:
-                Raw("save 3600 1 300 100 60 10000");
-                Raw("appendonly no");
-                break;
-            default:
-                // With an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
-                Raw("save 3600 1");
-                Raw("appendonly yes");
-                Line("appendfsync", AppendFsyncOf(persistence));
-                break;
-        }
-    }
-
     /// <summary>Adds the settings for replication and the memory limit.</summary>
     public void ReplicationAndMemory()
     {
@@ -98,13 +77,6 @@ internal sealed class ConfigurationWriter
     }
 
     public override string ToString() => _text.ToString();
-
-    private static string AppendFsyncOf(RedisPersistence persistence) => persistence switch
-    {
-        RedisPersistence.AofAlways => "always",
-        RedisPersistence.AofNoFsync => "no",
-        _ => "everysec",
-    };
 
     private static string Quote(string value)
     {

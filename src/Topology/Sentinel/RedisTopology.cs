@@ -75,7 +75,7 @@ internal sealed class RedisTopology : NodeLayout
             return text.ToString();
         }
 
-        text.Persistence(Options.Persistence);
+        text.RawAll(PersistenceSettings.Of(Options.Persistence));
         if (node.Role != RedisRole.LockNode)
         {
             WriteTimestamps(text);

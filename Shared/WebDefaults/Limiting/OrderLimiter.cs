@@ -2,11 +2,12 @@ using System.Threading.RateLimiting;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 
-namespace AspireRedis.Orders.Limiting;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Specifies whether the <see cref="OrderLimiter"/> has run an order, or why it has refused the order.</summary>
-internal enum Admission
+public enum Admission
 {
+    /// <summary>The order has run.</summary>
     Admitted,
 
     /// <summary>Too many orders wait for the same product.</summary>
@@ -27,7 +28,7 @@ internal enum Admission
 /// It needs no processor, and continues without its permits.
 /// </para>
 /// </remarks>
-internal sealed class OrderLimiter : IHealthCheck, IDisposable
+public sealed class OrderLimiter : IHealthCheck, IDisposable
 {
     // An order may wait out a pause, such as a failover. Under overload, a long queue would only make every order late.
     private static readonly TimeSpan s_maxWait = TimeSpan.FromSeconds(10);
@@ -42,7 +43,7 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
     private long _admittedAt;
     private long _refusedAt;
 
-    public OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock)
+    public OrderLimiter(IOptions<OrderLimiterOptions> options, TimeProvider clock)
     {
         var permits = options.Value.MaxConcurrency;
         var all = new ConcurrencyLimiterOptions { PermitLimit = permits, QueueLimit = options.Value.MaxQueueLength };
