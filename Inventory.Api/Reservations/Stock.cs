@@ -19,7 +19,7 @@ internal sealed class Stock(
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
-        // 1. Name the locks of the products. The library acquires them, in FIFO order, only under contention, as during a Stocktake.
+        // 1. Name the locks of the products. After a conflict, the library acquires them, so that the buyers take turns in FIFO order.
         var locked = new RedisTransactionOptions { Locks = LocksOf(lines), Timeout = LockTimeout };
         return store.TransactAsync(async tx =>
         {
@@ -30,7 +30,8 @@ internal sealed class Stock(
                 return checks;
             }
 
-            // 3. Reserve the items. Redis refuses the commit if the stock has changed, or another caller holds a lock.
+            // 3. Reserve the items. If the stock has changed, or another caller holds a lock, Redis refuses the commit, and this
+            // function runs again. So the last item is sold once.
             await SetAsideAsync(tx, buyer, checks);
             return checks;
         }, locked, cancellationToken);

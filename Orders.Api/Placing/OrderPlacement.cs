@@ -7,6 +7,7 @@ namespace AspireRedis.Orders.Placing;
 /// <summary>Places the orders of <c>POST /orders</c> and of the flash sale.</summary>
 internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore store, TimeProvider clock)
 {
+    // For POST /orders, transactAsync is IIdempotentRequest.CommitAsync, which stores the response in the same transaction.
     public async Task<IResult> PlaceAsync(NewOrder wanted, RunOrderTransaction transactAsync)
     {
         var level = wanted.Durability ?? await store.GetDefaultDurabilityAsync();
@@ -18,7 +19,7 @@ internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore stor
             return await transactAsync(tx => FindEarlierAsync(tx, wanted.Id, level));
         }
 
-        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, its job 'reminders' returns them to stock.
+        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a job there returns them to stock.
         var items = new ReservationRequest(wanted.Request.Lines, wanted.Holder);
         var answer = await inventory.ReserveAsync(wanted.Id, items, wanted.CustomerLeft);
         return answer switch

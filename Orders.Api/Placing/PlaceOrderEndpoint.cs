@@ -23,6 +23,7 @@ internal static class PlaceOrderEndpoint
         routes.MapPost("/orders", HandleAsync)
             .WithName("PlaceOrder")
             .AllowAnonymous()
+            // The policy is in appsettings.json. Redis counts the requests of all instances together.
             .RequireRateLimiting("orders")
             .LimitConcurrentOrders<PlaceOrderRequest>(order => order.FindValidSkus())
             .RequireIdempotencyKey(key =>
