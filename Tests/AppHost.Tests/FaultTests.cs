@@ -105,12 +105,13 @@ public sealed class FaultTests(StartedAppHost host)
             s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "2 of 2"), "redis.primary")!;
         var replica = new[] { "redis-1", "redis-2", "redis-3" }.First(n => n != primary);
         await host.ShownAsync(replica, s => Enabled(s, "cut-off") && !Enabled(s, "reconnect"));
+        await host.ShownAsync(replica, s => StartedAppHost.Property(s, "redis.problems") == "none");
         await host.ShownAsync(primary, s => !Enabled(s, "cut-off"));
 
         await host.CommandAsync(replica, "cut-off");
         var cut = await host.ShownAsync(replica, s => StartedAppHost.Property(s, "redis.link") == "down");
         Assert.Equal("Redis replica", cut.ResourceType);
-        Assert.Contains("is not in sync with its primary", StartedAppHost.Property(cut, "redis.problems"), StringComparison.Ordinal);
+        Assert.NotEqual("none", StartedAppHost.Property(cut, "redis.problems") ?? "none");
         await host.ShownAsync("redis", s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "1 of 2");
         await host.ShownAsync(replica, s => Enabled(s, "reconnect") && !Enabled(s, "cut-off"));
 

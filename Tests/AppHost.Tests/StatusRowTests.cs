@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
@@ -12,6 +13,11 @@ public sealed class StatusRowTests
 {
     // Aspire would not accept this name for a resource in the model.
     private const string Packers = "redis-group-packers_v1.2";
+
+    private static readonly FindingLimits s_limits = FindingLimits.OfObservers;
+
+    private static readonly ConsumerGroupStatus s_idle = new(
+        "parcels", "packers", Lag: 0, Pending: 0, OldestPendingAge: null, Consumers: 1, DeadLetters: 0, SilentFor: null);
 
     [Fact]
     public Task Rows_of_a_cluster_show_waiters_groups_and_a_failover() => AssertRowsAsync(
@@ -80,12 +86,15 @@ public sealed class StatusRowTests
         var publisher = service.Services.GetRequiredService<IEventPublisher>();
         await publisher.PublishAsync(new Parcel("1"));
         await publisher.PublishAsync(new Parcel("2"));
-        await app.ShowsAsync(Packers, @"Unhealthy Paused \| lag 2, pending 0");
+        var paused = TitleOf(GroupFindings.Of(s_idle with { IsPaused = true }, s_limits));
+        await app.ShowsAsync(Packers, $@"Unhealthy {paused} \| lag 2, pending 0");
         await RunAsync(app, Packers, "resume");
-        await app.ShowsAsync(Packers, @"Dead letters \| dead letters 2, lag 0 \(peak 2\)");
+        var dead = TitleOf(StreamFindings.OfDeadLetters(s_idle.Stream, count: 2, s_limits));
+        await app.ShowsAsync(Packers, $@"{dead} \| dead letters 2, lag 0 \(peak 2\)");
         await app.ShowsAsync("redis-group-counters", @"Healthy \| lag 0");
         await service.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Shipment("Oslo")));
-        await app.ShowsAsync("redis-sagas", @"Stuck \| running 0, waiting 0, undoing 0, stuck 1");
+        var stuck = TitleOf(SagaFindings.OfStuck(new SagaLayout("shipment", Partitions: null, Steps: []), count: 1));
+        await app.ShowsAsync("redis-sagas", $@"{stuck} \| running 0, waiting 0, undoing 0, stuck 1");
 
         service.Services.GetRequiredService<Tape>().IsInStock = true;
         await RunAsync(app, "redis-sagas", "retry");
@@ -94,10 +103,12 @@ public sealed class StatusRowTests
         await app.ShowsAsync(Packers, @"Healthy \| lag 0.*pending 0");
 
         await service.StopAsync();
-        await app.ShowsAsync(Packers, "No running instance");
+        await app.ShowsAsync(Packers, TitleOf(GroupFindings.Of(s_idle with { Consumers = 0 }, s_limits)));
         await checkMoreAsync(app);
         await app.StopAsync();
     }
+
+    private static string TitleOf(IEnumerable<Finding> findings) => Regex.Escape(Assert.Single(findings).Title);
 
     private static async Task AssertWaitersAsync(DistributedApplication app, ILeaseProvider leases)
     {

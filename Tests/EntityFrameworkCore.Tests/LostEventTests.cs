@@ -23,7 +23,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
             transaction?.Commit();
         });
 
-        await AssertAlarmAsync("Billing saved data, but Ledger .*events:said.* bus of its own");
+        await AssertAlarmAsync("Billing .*Ledger .*events:said(?!.*SaveChanges)");
         await _app.Redis.AdvanceAsync(TimeSpan.FromMinutes(15));
         Assert.Equal(HealthStatus.Healthy, (await _app.HealthAsync()).Status);
     }
@@ -37,7 +37,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
             await ledger.Database.ExecuteSqlRawAsync("INSERT INTO Counters VALUES ('a', 1)");
         });
 
-        await AssertAlarmAsync("Call SaveChanges after Publish");
+        await AssertAlarmAsync("Ledger .*SaveChanges .*Publish");
     }
 
     [Fact]
@@ -50,7 +50,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
 
         await _app.SaveAsync(ledger => ledger.Add(new Note()));
 
-        await AssertAlarmAsync("publish in SavingChanges");
+        await AssertAlarmAsync("SavingChanges");
     }
 
     [Fact]
@@ -124,7 +124,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
         await (saves ? background.SaveChangesAsync() : Task.CompletedTask);
         await background.DisposeAsync();
 
-        await (saves ? AssertNoAlarmAsync(notes: 1) : AssertAlarmAsync("Billing saved data"));
+        await (saves ? AssertNoAlarmAsync(notes: 1) : AssertAlarmAsync("Billing .*Ledger "));
     }
 
     private static void Publish(DbContext ledger) => ledger.Publish(new Said("unsaved"), isRepeatable: true);

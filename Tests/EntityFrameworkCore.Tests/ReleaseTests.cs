@@ -25,7 +25,7 @@ public sealed class ReleaseTests() : SqlTestBase(TestDatabase.Sqlite())
             async () =>
             {
                 var row = Assert.Single(await app.ReadAsync(ledger => ledger.Outbox));
-                Assert.Contains("The service Orders publishes the event 'numbered'", row.Error, StringComparison.Ordinal);
+                Assert.Matches(" Orders .*'numbered'", row.Error);
             },
             "the row has failed");
         await StopAppsAsync();

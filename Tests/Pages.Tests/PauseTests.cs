@@ -151,6 +151,7 @@ public sealed class PauseTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.TakePictureAsync("saga-story");
         await tab.Button("Timer").ClickAsync();
         await tab.ShowsAsync("This timer only deletes it");
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).Not.ToContainTextAsync("retry", new() { IgnoreCase = true });
     }
 
     [ProgramFact(RequiredProgram.Chromium)]

@@ -59,7 +59,7 @@ public sealed class UnknownStateTests(Chromium chromium) : IClassFixture<Chromiu
         servers.Server.Kill();
 
         var problem = await host.ActAsync("dead-letters/requeue", new { stream = Mails, id }, HttpStatusCode.ServiceUnavailable);
-        Assert.Equal("The action has failed, and is not queued. Redis is unavailable.", problem.Text("detail"));
+        Assert.Equal($"The action has failed, and is not queued. {ServiceFindings.Outage.Text}", problem.Text("detail"));
     }
 
     [ProgramFact(RequiredProgram.Chromium)]

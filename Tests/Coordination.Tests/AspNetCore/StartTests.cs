@@ -65,7 +65,8 @@ public sealed class StartTests
         var thrown = await Assert.ThrowsAsync<ReleaseRefusedException>(
             () => TestHost.StartAsync($"{own.ConnectionString},defaultDatabase=99"));
 
-        Assert.Contains("database", Assert.Single(thrown.Differences), StringComparison.Ordinal);
+        var advice = ServerRule.All.Single(rule => rule.Id == "missing-command").Advice;
+        Assert.Contains(advice, Assert.Single(thrown.Differences), StringComparison.Ordinal);
     }
 
     private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>

@@ -14,10 +14,10 @@ public sealed class AgentHealthTests : OwnRegionsTests
         await UntilAsync(inB, HealthStatus.Healthy, "is a standby");
 
         Regions.CutWayTo(A, isCut: true);
-        await UntilAsync(inB, HealthStatus.Degraded, "no primary with a write permit that can be reached");
+        await UntilAsync(inB, HealthStatus.Degraded, $"^Warning agent-failing:.*'{A}'");
         Regions.CutWayTo(A, isCut: false);
         Regions.CutFromWitnesses(isCut: true);
-        await UntilAsync(inA, HealthStatus.Degraded, "Warning agent-failing:");
+        await UntilAsync(inA, HealthStatus.Degraded, "^Warning agent-failing:");
         Regions.CutFromWitnesses(isCut: false);
 
         await UntilAsync(inA, HealthStatus.Healthy, "is active");
@@ -33,7 +33,7 @@ public sealed class AgentHealthTests : OwnRegionsTests
         var locked = await Regions.StartAgentAsync(A, options => options[A].ConnectionString += ",password=wrong");
 
         await UntilAsync(ready, HealthStatus.Healthy, "is waiting");
-        await UntilAsync(locked, HealthStatus.Degraded, "no server in the region responds");
+        await UntilAsync(locked, HealthStatus.Degraded, "^Warning agent-failing:");
     }
 
     [Fact]
@@ -68,12 +68,12 @@ public sealed class AgentHealthTests : OwnRegionsTests
             TwoRegions.Bound);
     }
 
-    internal static Task UntilAsync(RegionAgent agent, HealthStatus status, string text)
+    internal static Task UntilAsync(RegionAgent agent, HealthStatus status, string pattern)
         => Eventually.HoldsAsync(
             async () =>
             {
                 var result = await new RegionAgentHealthCheck(agent, new RegionOptions()).CheckHealthAsync(new());
-                Assert.Contains(text, $"{result.Data.Findings()} {result.Description}", StringComparison.Ordinal);
+                Assert.Matches(pattern, $"{result.Data.Findings()} {result.Description}");
                 Assert.Equal(status, result.Status);
             },
             $"the agent is {status}", TwoRegions.Bound);

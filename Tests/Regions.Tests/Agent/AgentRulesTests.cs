@@ -82,14 +82,20 @@ public sealed class AgentRulesTests
     [InlineData(PortInB, "up")]
     [InlineData(null, "up")]
     public void Standby_without_a_link_to_the_active_region_is_reported(int? source, string link)
-        => Assert.Contains(
-            "does not replicate", Standby().FindProblem(Server(), Server(Stamp, source, link), s_record), StringComparison.Ordinal);
+    {
+        Assert.Null(Standby().FindProblem(Server(), Server(Stamp, PortInA, "up"), s_record));
+        Assert.NotNull(Standby().FindProblem(Server(), Server(Stamp, source, link), s_record));
+    }
 
-    [Theory]
-    [InlineData(6000, null)]
-    [InlineData(6001, "the clock of 127.0.0.1:1 is 1 s behind that of the active region")]
-    public void Clock_of_the_standby_may_be_one_second_behind(long expiry, string? expected)
-        => Assert.Equal(expected, Standby().FindProblem(Server(), Server(source: PortInA), s_record with { PermitExpiry = expiry }));
+    [Fact]
+    public void Clock_of_the_standby_may_be_one_second_behind()
+    {
+        Assert.Null(FindProblem(expiry: 6000));
+        Assert.Matches(@"127\.0\.0\.1:1 .*\b1 s\b", FindProblem(expiry: 6001));
+
+        string? FindProblem(long expiry)
+            => Standby().FindProblem(Server(), Server(source: PortInA), s_record with { PermitExpiry = expiry });
+    }
 
     [Fact]
     public void Former_primary_is_a_primary_with_data_of_an_earlier_epoch()

@@ -19,7 +19,9 @@ public sealed class ClockTests : OwnRegionsTests
         // A primary whose clock is ahead would record this time for its permit.
         var expiry = DateTimeOffset.UtcNow.AddSeconds(25).ToUnixTimeMilliseconds();
         await witnesses.RecordExpiryAsync(expiry, default);
-        await AgentHealthTests.UntilAsync(inB, HealthStatus.Degraded, "behind that of the active region");
+
+        // The number is the lag of the clock in seconds.
+        await AgentHealthTests.UntilAsync(inB, HealthStatus.Degraded, @"^Warning agent-failing:\S* \(\d+\)");
         await inA.StopAsync(default);
         Regions.Kill(A);
         var operation = await Regions.UntilLeaseExpiresAsync();

@@ -203,7 +203,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
         }
 
         await _shop.RunAsync("fallocate -l 1500M ../ballast");
-        await _shop.UntilAsync($"{health}Degraded.*left on its disk'");
+        await _shop.UntilAsync($"{health}Degraded.*[0-9] MB'");
         await _shop.RunAsync("curl https://localhost:$PORT/health");
     }
 

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
 
@@ -60,7 +61,9 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
         // The health check must report the dead letters, because they need an operator.
         var consumers = (await _shop.Inventory.GetFromJsonAsync<JsonElement>("/health")).GetProperty("checks").GetProperty("consumers");
         Assert.Equal("Degraded", consumers.GetProperty("status").GetString());
-        Assert.Matches(@"has \d+ dead letter", consumers.GetProperty("description").GetString());
+        Assert.Contains(EndedOrders, consumers.GetProperty("description").GetString(), StringComparison.Ordinal);
+        var health = await _shop.InventoryInstance.Get<HealthCheckService>().CheckHealthAsync(check => check.Name == "consumers");
+        Assert.Matches($@"Failure dead-letters:{EndedOrders} \(\d+\)", health.Entries["consumers"].Data.Findings());
     }
 
     [Fact]

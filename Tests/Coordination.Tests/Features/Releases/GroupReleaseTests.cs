@@ -151,7 +151,7 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         var difference = await RefuseAsync(1, redis => AddHandler(redis, _ofShipping, "orders"));
         var shipping = await DeployAsync(2, redis => AddHandler(redis, _ofShipping, "shipping"));
 
-        Assert.StartsWith("The services Billing and Shipping both have the group 'orders'", difference, StringComparison.Ordinal);
+        Assert.Matches(" Billing .*Shipping .*'orders'.* AddHandler", difference);
         await UntilCountedAsync(shipping, "shipping", 200);
     }
 

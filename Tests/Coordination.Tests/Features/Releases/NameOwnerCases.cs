@@ -65,7 +65,8 @@ public sealed class RedisUserNameOwnerTests(RedisFixture servers) : NameOwnerCas
             () => files.Store().WriteAsync(tx => tx.Schedule(new OfFiles.Deleted(7), TimeSpan.FromDays(1), key: "7")));
         await users.Store().WriteAsync(tx => tx.Schedule(new OfUsers.Deleted(7), TimeSpan.FromDays(1), key: "7"));
 
-        Assert.StartsWith("The service Users schedules the keyed timers 'deleted'", refusal.Message, StringComparison.Ordinal);
+        Assert.Matches(" Users .*'deleted'", refusal.Message);
+        Assert.StartsWith("Warning name:KeyedTimer:deleted ", (await ReadinessOfAsync(files)).Data.Findings(), StringComparison.Ordinal);
     }
 }
 
@@ -82,7 +83,8 @@ public abstract class NameOwnerCases : ReleaseHosts
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(
             () => files.Store().WriteAsync(tx => tx.Publish(new OfFiles.Deleted(7))));
 
-        Assert.StartsWith("The service Users publishes the event 'deleted'", refusal.Message, StringComparison.Ordinal);
+        Assert.Matches(" Users .*'deleted'", refusal.Message);
+        Assert.StartsWith("Warning name:Event:deleted ", (await ReadinessOfAsync(files)).Data.Findings(), StringComparison.Ordinal);
         await users.Store().WriteAsync(tx => tx.Publish(new OfUsers.Deleted(2)));
         await Eventually.HoldsAsync(() => Task.Run(() => Assert.Equal(["1", "2"], Notes.Order())), "only the two users are erased");
     }

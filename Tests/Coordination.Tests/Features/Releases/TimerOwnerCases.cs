@@ -44,7 +44,7 @@ public abstract class TimerOwnerCases : ReleaseHosts
         for (var call = 0; call < 2; call++)
         {
             var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => ScheduleAsync(billing, new OfBilling.PaymentOverdue("1")));
-            Assert.Contains("The service Orders publishes the event 'payment-overdue'", refusal.Message, StringComparison.Ordinal);
+            Assert.Matches(" Orders .*'payment-overdue'", refusal.Message);
             Assert.Contains("redis.Shares(\"payment-overdue\")", refusal.Message, StringComparison.Ordinal);
         }
 

@@ -37,6 +37,10 @@ public sealed class AdviceTests
     }
 
     [Fact]
+    public void Advice_on_missing_commands_names_the_database_as_a_cause()
+        => Assert.Contains("database", ServerRule.All.Single(rule => rule.Id == "missing-command").Advice, StringComparison.Ordinal);
+
+    [Fact]
     public void Overdue_job_names_only_its_own_cause()
     {
         var now = DateTimeOffset.UtcNow;

@@ -28,7 +28,7 @@ public abstract class TwoServicesCases : TestHosts
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(
             () => SetRentalAsync(billing, OtherAssembly.Declare<RentalBase>("Billing", "Rental", "rental"), "Unpaid"));
 
-        Assert.Contains("The service Api writes the records 'rental' with the class [Rental, Api]", refusal.Message, StringComparison.Ordinal);
+        Assert.Matches(@" Api .*'rental' .*\[Rental, Api\]", refusal.Message);
         Assert.Equal("Riding", await (Task<string>)OtherAssembly.Call(ReadStatusAsync<RentalBase>, rentalOfApi, api)!);
         var health = await HealthAsync(billing, "records");
         Assert.Equal((HealthStatus.Degraded, refusal.Message), (health.Status, health.Description));

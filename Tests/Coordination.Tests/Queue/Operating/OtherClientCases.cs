@@ -279,7 +279,7 @@ public abstract class OtherClientCases : IAsyncLifetime
         await Eventually.TrueAsync(
             () => _service.Log.Lines.Any(line => line.Text.StartsWith("Could not look for entries", StringComparison.Ordinal)),
             "all checks have ended");
-        Assert.StartsWith($"The key {names[3]} has entries", Assert.Single(LogOf(LogLevel.Warning)));
+        Assert.Contains($" {names[3]} ", Assert.Single(LogOf(LogLevel.Warning)));
 
         string WithoutForbiddenKey(string rule) => rule.TrimStart('(') == $"~{names[2]}" ? $"{rule}-other" : rule;
 

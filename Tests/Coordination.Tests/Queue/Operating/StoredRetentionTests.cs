@@ -97,7 +97,7 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
 
         await UntilHandledAndTrimmedAsync();
         await consumer.UntilHealthAsync("consumers", HealthStatus.Degraded, $"Failure group:{_stream}:former () #stranded-work");
-        Assert.Single(consumer.Log.Lines, line => line.Text.StartsWith("Group former keeps", StringComparison.Ordinal));
+        Assert.Single(consumer.Log.Lines, line => line.Text.EndsWith("#stranded-work.", StringComparison.Ordinal));
         Assert.Equal((3 * PerHour) + 1, await LengthAsync());
 
         await _client.Groups.DeleteAsync(_stream, "former");
