@@ -175,7 +175,7 @@ public sealed class SagaTests : SagaHosts
         ConcurrentQueue<(string Tags, Activity Span)> attempts = [];
         using var spans = new ActivityListener
         {
-            ShouldListenTo = source => source == CoordinationDiagnostics.ActivitySource,
+            ShouldListenTo = source => source.Name == CoordinationDiagnostics.Name,
             Sample = (ref _) => ActivitySamplingResult.AllDataAndRecorded,
         };
         using var metrics = new MeterListener();

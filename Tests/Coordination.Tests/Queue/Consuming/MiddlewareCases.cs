@@ -192,7 +192,7 @@ public abstract class MiddlewareCases : TestHosts
         const string Value = "a, b=ü 100%";
         using var listener = new ActivityListener
         {
-            ShouldListenTo = source => source == CoordinationDiagnostics.ActivitySource,
+            ShouldListenTo = source => source.Name == CoordinationDiagnostics.Name,
             Sample = (ref _) => ActivitySamplingResult.AllData,
         };
         ActivitySource.AddActivityListener(listener);

@@ -158,7 +158,7 @@ public abstract class PlainEntryCases : TestHosts
     {
         using var listener = new ActivityListener
         {
-            ShouldListenTo = source => source == CoordinationDiagnostics.ActivitySource,
+            ShouldListenTo = source => source.Name == CoordinationDiagnostics.Name,
             Sample = (ref _) => ActivitySamplingResult.AllData,
         };
         ActivitySource.AddActivityListener(listener);
