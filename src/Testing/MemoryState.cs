@@ -133,15 +133,15 @@ internal sealed class MemoryState
         return StreamOf(name);
     }
 
-    public StoredValue ValueOf(string key)
+    public StoredValue ValueOf(Address address)
     {
-        if (HashField.Parse(key) is { } field)
+        if (address is HashField field)
         {
             var fields = Hashes.GetValueOrDefault(field.Key) ?? [];
             return fields.GetValueOrDefault(field.Name, StoredValue.Missing);
         }
 
-        if (!Records.TryGetValue(key, out var record) || record.ExpiresAt <= Now)
+        if (!Records.TryGetValue(address.Key, out var record) || record.ExpiresAt <= Now)
         {
             return StoredValue.Missing;
         }

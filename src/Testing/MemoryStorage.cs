@@ -13,9 +13,9 @@ internal sealed class MemoryStorage(
     RedisCoordinationOptions options)
     : IStorage
 {
-    public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
+    public Task<StoredValue> ReadAsync(Address address, CancellationToken cancellationToken)
     {
-        return state.CallAsync(() => state.ValueOf(key), cancellationToken);
+        return state.CallAsync(() => state.ValueOf(address), cancellationToken);
     }
 
     public async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
@@ -60,7 +60,7 @@ internal sealed class MemoryStorage(
 
     public async Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
     {
-        var stored = await Task.WhenAll(marks.Select(mark => ReadAsync(mark.Address, cancellationToken))).ConfigureAwait(false);
+        var stored = await Task.WhenAll(marks.Select(mark => ReadAsync(mark, cancellationToken))).ConfigureAwait(false);
         return Array.Exists(stored, mark => mark.Value is not null);
     }
 
@@ -198,7 +198,7 @@ internal sealed class MemoryStorage(
             return new CommitOutcome.Conflict([nameof(state.Settings.RunTransactionsTwice)]);
         }
 
-        List<string> conflicts = [.. FindConflicts(commit)];
+        List<Address> conflicts = [.. FindConflicts(commit)];
         if (conflicts.Count > 0)
         {
             return new CommitOutcome.Conflict(conflicts);
@@ -208,7 +208,7 @@ internal sealed class MemoryStorage(
         return expiring is null ? CommitOutcome.Applied : new CommitOutcome.ExpiringKey(expiring);
     }
 
-    private IEnumerable<string> FindConflicts(Commit commit)
+    private IEnumerable<Address> FindConflicts(Commit commit)
     {
         foreach (var (key, version) in commit.Reads)
         {
@@ -250,7 +250,7 @@ internal sealed class MemoryStorage(
         }
 
         var prefix = $"{record.Name}:{{";
-        return commit.Writes.Keys.Any(key => key.StartsWith(prefix, StringComparison.Ordinal));
+        return commit.Writes.Keys.Any(address => address is string key && key.StartsWith(prefix, StringComparison.Ordinal));
     }
 
     private bool PublishesEvent(Commit commit, Type type)
@@ -274,7 +274,7 @@ internal sealed class MemoryStorage(
 
     private Action EffectOf(Change change) => change switch
     {
-        Change.Write { Stored.Value: null } => () => Delete(change.Key),
+        Change.Write { Stored.Value: null } write => () => Delete(write.Address),
         Change.Write write => () => Store(write),
         Change.Expire expiry => () => state.Expire(expiry.Key, expiry.TimeToLive),
         Change.Move move => () => Move(move),
@@ -286,14 +286,15 @@ internal sealed class MemoryStorage(
         Change.Broadcast broadcast => () => state.Broadcast(broadcast.Channel, broadcast.Payload),
     };
 
-    private void Delete(string key)
+    private void Delete(Address address)
     {
-        if (HashField.Parse(key) is { } field)
+        if (address is HashField field)
         {
             state.Remove(field);
             return;
         }
 
+        var key = address.Key;
         state.Records.Remove(key);
         state.RecordKeys.Remove(key);
         state.Hashes.Remove(key);
@@ -302,7 +303,7 @@ internal sealed class MemoryStorage(
 
     private void Store(Change.Write write)
     {
-        if (HashField.Parse(write.Key) is { } field)
+        if (write.Address is HashField field)
         {
             state.Set(field, write.Stored);
             return;

@@ -156,7 +156,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 Open.Remove(open);
                 if (open.Mark is { } mark)
                 {
-                    state.Expire(mark.Address, options.DeduplicationPeriod);
+                    state.Expire(mark.Place.Key, options.DeduplicationPeriod);
                 }
 
                 break;

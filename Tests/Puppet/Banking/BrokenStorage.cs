@@ -27,7 +27,7 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
         if (defect == StorageDefect.CounterVersions)
         {
             // The bank reads each record before it writes it, so the commit knows the previous version.
-            foreach (var (key, write) in commit.Writes.Where(write => commit.Records.Contains(write.Key)).ToList())
+            foreach (var (key, write) in commit.Writes.Where(write => commit.Records.Contains(write.Value.Key)).ToList())
             {
                 var next = long.Parse($"0{commit.Reads[key]}", CultureInfo.InvariantCulture) + 1;
                 commit.Writes[key] = write with { Stored = write.Stored with { Version = $"{next:D16}" } };
@@ -36,7 +36,7 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
         return real.CommitAsync(commit);
     }
 
-    public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken) => real.ReadAsync(key, cancellationToken);
+    public Task<StoredValue> ReadAsync(Address address, CancellationToken cancellationToken) => real.ReadAsync(address, cancellationToken);
 
     public Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
         => real.TryReadAsync(key, maxBytes, cancellationToken);

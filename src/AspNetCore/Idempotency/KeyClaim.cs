@@ -109,7 +109,7 @@ internal sealed class KeyClaim(
         {
             foreach (var write in _claimWrites)
             {
-                tx.Assume(write.Key, write.Stored);
+                tx.Assume(write.Address, write.Stored);
             }
 
             var responding = function(tx);

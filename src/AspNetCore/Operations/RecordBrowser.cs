@@ -61,7 +61,7 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
         for (var version = lastVersion; version > 0 && history.Count < MaxEvents && bytes < MaxBytes; version--)
         {
             var field = new HashField(key, version.ToString(CultureInfo.InvariantCulture));
-            var stored = await storage.ReadAsync(field.Address, cancellationToken).ConfigureAwait(false);
+            var stored = await storage.ReadAsync(field, cancellationToken).ConfigureAwait(false);
             if (stored.Value is not { } json)
             {
                 break;

@@ -107,7 +107,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         }
     }
 
-    private async Task ResendAsync(string address)
+    private async Task ResendAsync(HashField address)
     {
         if (await tx.ReadAsync(address).ConfigureAwait(false) is not { } json)
         {
@@ -126,7 +126,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         store.Send(tx, message);
     }
 
-    private string AddressOf(string type, int number) => new HashField(Key, $"{type}:{number}").Address;
+    private HashField AddressOf(string type, int number) => new(Key, $"{type}:{number}");
 
     private string KeyOfId(string signalId) => $"{store.KeyOf(id, "signal-id")}:{signalId}";
 }

@@ -237,7 +237,7 @@ public abstract class HistoryCases : TestHosts
         Assert.Empty(await Store.ReadHistoryAsync<Account>("ann").ToListAsync());
         foreach (var version in new[] { "1", "2" })
         {
-            Assert.Null((await Get<DeploymentRoot>().Backend.Storage.ReadAsync(new HashField("account:history:{default}:ann", version).Address, default)).Value);
+            Assert.Null((await Get<DeploymentRoot>().Backend.Storage.ReadAsync(new HashField("account:history:{default}:ann", version), default)).Value);
         }
         Assert.Equal(1, await AppendAsync(3, expectedVersion: 0));
     }

@@ -379,7 +379,7 @@ public abstract class IndexCases : TestHosts
             {
                 commit.Changes.RemoveAll(change => change is Change.Index { Score: null } && IsLost(change.Key));
                 commit.Writes.Values.Where(write => write.Stored.Value is null && IsLost(write.Key)).ToList()
-                    .ForEach(write => commit.Writes.Remove(write.Key));
+                    .ForEach(write => commit.Writes.Remove(write.Address));
             }
             return targetMethod!.Invoke(_storage, args);
         }

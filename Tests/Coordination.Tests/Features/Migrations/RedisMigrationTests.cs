@@ -63,7 +63,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
             async () => Assert.Contains("Planted.", (await current.CheckRecordsAsync()).Description, StringComparison.Ordinal),
             "the health check names the failure");
 
-        static bool WritesOnlyCatalog(Commit commit) => commit.Writes.Keys.ToList() is ["member:catalog:{default}:changes"];
+        static bool WritesOnlyCatalog(Commit commit) => commit.Writes.Values.ToList() is [{ Key: "member:catalog:{default}:changes" }];
     }
 
     [Theory]

@@ -253,7 +253,7 @@ public abstract partial class ProjectionCases
 
         async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
         {
-            if (isBusy && commit.Writes.Keys.Any(key => key.Contains("#ticket:", StringComparison.Ordinal)))
+            if (isBusy && commit.Writes.Keys.Any(address => address.Key.Contains("#ticket:", StringComparison.Ordinal)))
             {
                 await LiveOnceAsync("t0", minutes: 0);
             }
@@ -281,7 +281,7 @@ public abstract partial class ProjectionCases
 
         async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
         {
-            if (expires && commit.Reads.Keys.Any(key => key.Contains("ticket:history:", StringComparison.Ordinal)))
+            if (expires && commit.Reads.Keys.Any(address => address.Key.Contains("ticket:history:", StringComparison.Ordinal)))
             {
                 expires = false;
                 await ExpireDeletedHistoriesAsync();

@@ -133,7 +133,7 @@ public sealed class ProjectionCostTests(ITestOutputHelper output) : IAsyncLifeti
 
         Task<CommitOutcome> CountAsync(Commit commit, IStorage storage)
         {
-            Interlocked.Add(ref saves, commit.Writes.Keys.Count(key => key.EndsWith("#progress", StringComparison.Ordinal)));
+            Interlocked.Add(ref saves, commit.Writes.Keys.Count(address => address.Key.EndsWith("#progress", StringComparison.Ordinal)));
             return storage.CommitAsync(commit);
         }
     }
@@ -261,7 +261,7 @@ public sealed class ProjectionCostTests(ITestOutputHelper output) : IAsyncLifeti
             return await storage.CommitAsync(commit);
         }
 
-        static bool IsCount(string key) => key.Contains('#', StringComparison.Ordinal);
+        static bool IsCount(Address address) => address.Key.Contains('#', StringComparison.Ordinal);
     }
 
     private static void AddSurveys(RedisCoordinationBuilder redis) => redis.Record<Survey>(record => record

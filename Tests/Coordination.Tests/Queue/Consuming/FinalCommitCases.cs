@@ -505,7 +505,7 @@ public abstract class FinalCommitCases : TestHosts
         static async Task<CommitOutcome> LoseReplyAsync(Commit commit, IStorage storage)
         {
             var outcome = await storage.CommitAsync(commit);
-            var isFinal = commit.Writes.Keys.Any(key => key.StartsWith("account:{", StringComparison.Ordinal));
+            var isFinal = commit.Writes.Keys.Any(address => address.Key.StartsWith("account:{", StringComparison.Ordinal));
             return outcome.IsApplied && isFinal ? throw new RedisOutcomeUnknownException(new TimeoutException()) : outcome;
         }
     }

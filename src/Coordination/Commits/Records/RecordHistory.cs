@@ -18,9 +18,9 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
 
     public static string KeyOf(RecordType type, string id) => $"{type.Name}:history:{type.TagOf(id)}:{id}";
 
-    public static string AddressOf(RecordType type, string id, long version) => AddressIn(KeyOf(type, id), version);
+    public static HashField AddressOf(RecordType type, string id, long version) => AddressIn(KeyOf(type, id), version);
 
-    public static string AddressIn(string key, long version) => new HashField(key, version.ToString(CultureInfo.InvariantCulture)).Address;
+    public static HashField AddressIn(string key, long version) => new(key, version.ToString(CultureInfo.InvariantCulture));
 
     /// <summary>Returns whether a replay has failed because it met an event of an unknown type.</summary>
     public static bool IsUnknownEvent(InvalidDataException failure) => failure.InnerException is UnknownEventException;

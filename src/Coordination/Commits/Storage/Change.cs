@@ -14,8 +14,8 @@ internal closed record Change(string Key)
     /// <summary>Gets a value indicating whether the change only passes a deletion on to projections, so a full Redis accepts it.</summary>
     public bool ReportsDeletion { get; init; }
 
-    /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes it.</summary>
-    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Key);
+    /// <summary>Replaces a value. A null value deletes it.</summary>
+    public sealed record Write(Address Address, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Address.Key);
 
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
     public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);

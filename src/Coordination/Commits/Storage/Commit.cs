@@ -26,13 +26,13 @@ internal sealed class Commit
     public bool HasAssumedReads { get; set; }
 
     /// <summary>Gets the version that each key must still have.</summary>
-    public Dictionary<string, string> Reads { get; } = [];
+    public Dictionary<Address, string> Reads { get; } = [];
 
     /// <summary>Gets or sets the total size of the values in <see cref="Reads"/>.</summary>
     public long ReadBytes { get; set; }
 
     /// <summary>Gets the last write to each key.</summary>
-    public Dictionary<string, Change.Write> Writes { get; } = [];
+    public Dictionary<Address, Change.Write> Writes { get; } = [];
 
     /// <summary>Gets all other changes, in order.</summary>
     public List<Change> Changes { get; } = [];

@@ -39,7 +39,7 @@ internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
             return new CommitOutcome.LostLease(commit.Leases[failed[0]]);
         }
 
-        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
+        Address[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
         var firstExpiryCheck = leases.Count + checkedNames.Length;
         if (failed[0] >= firstExpiryCheck)
         {
@@ -60,9 +60,9 @@ internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
     private static long Measure(Commit commit)
     {
         long bytes = BytesPerOperation * (commit.Leases.Count + commit.FreeLocks.Count);
-        foreach (var key in commit.Reads.Keys)
+        foreach (var address in commit.Reads.Keys)
         {
-            bytes += BytesPerOperation + key.Length;
+            bytes += BytesPerOperation + address.Key.Length;
         }
 
         foreach (var write in commit.Writes.Values)

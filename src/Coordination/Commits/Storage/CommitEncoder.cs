@@ -61,9 +61,9 @@ internal sealed class CommitEncoder
     private void AddSmallRecords(CommitCall call)
     {
         var commit = call.Commit;
-        foreach (var key in commit.Reads.Keys)
+        foreach (var address in commit.Reads.Keys)
         {
-            if (commit.ReadBytes <= MaxPrefetchedBytes && commit.Records.Contains(key))
+            if (address is string key && commit.ReadBytes <= MaxPrefetchedBytes && commit.Records.Contains(key))
             {
                 AddKey(key);
             }
@@ -89,9 +89,9 @@ internal sealed class CommitEncoder
             Write("holds", [lease.Key], lease.Holder);
         }
 
-        foreach (var (key, version) in commit.Reads)
+        foreach (var (address, version) in commit.Reads)
         {
-            WriteCheck(key, version);
+            WriteCheck(address, version);
         }
 
         foreach (var (lease, queue) in call.FreeLocks)
@@ -105,22 +105,12 @@ internal sealed class CommitEncoder
         }
     }
 
-    private void WriteCheck(string key, string version)
+    private int WriteCheck(Address address, string version) => address switch
     {
-        if (HashField.Parse(key) is { } field)
-        {
-            Write("unchanged-field", [field.Key], field.Name, version);
-        }
-        else if (MarkKey.Parse(key) is { } mark)
-        {
-            var archives = mark.Archives;
-            Write("unchanged-mark", [mark.Key, archives[0], archives[1]], version, mark.Hash);
-        }
-        else
-        {
-            Write("unchanged", [key], version);
-        }
-    }
+        string key => Write("unchanged", [key], version),
+        HashField field => Write("unchanged-field", [field.Key], field.Name, version),
+        MarkKey mark => Write("unchanged-mark", [mark.Key, .. mark.Archives], version, mark.Hash),
+    };
 
     private void WriteChanges(Commit commit)
     {
@@ -155,13 +145,12 @@ internal sealed class CommitEncoder
 
     private int WriteValue(Change.Write write)
     {
-        var field = HashField.Parse(write.Key);
         if (write.Stored.Value is null)
         {
-            return field is { } deleted ? Write("HDEL", [deleted.Key], deleted.Name) : Write("DEL", [write.Key]);
+            return write.Address is HashField deleted ? Write("HDEL", [deleted.Key], deleted.Name) : Write("DEL", [write.Key]);
         }
 
-        if (field is { } changed)
+        if (write.Address is HashField changed)
         {
             Begin("HSET", [changed.Key], arguments: 2);
             _pack.WriteStrings(changed.Name);
@@ -176,7 +165,7 @@ internal sealed class CommitEncoder
 
         if (write.TimeToLive is { } time)
         {
-            return WriteSet(MarkKey.Parse(write.Key)?.Key ?? write.Key, write.Stored, "PX", ToMilliseconds(time));
+            return WriteSet(write.Key, write.Stored, "PX", ToMilliseconds(time));
         }
 
         return WriteSet(write.Key, write.Stored);

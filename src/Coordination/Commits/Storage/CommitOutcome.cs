@@ -10,8 +10,8 @@ internal closed record CommitOutcome
     /// <summary>All changes have taken effect.</summary>
     public sealed record Success : CommitOutcome;
 
-    /// <summary>These keys have changed since they were read, or the locks with these names are not free.</summary>
-    public sealed record Conflict(IReadOnlyList<string> Names) : CommitOutcome;
+    /// <summary>These values have changed since they were read, or the locks with these names are not free.</summary>
+    public sealed record Conflict(IReadOnlyList<Address> Places) : CommitOutcome;
 
     /// <summary>A lease of the commit is no longer held.</summary>
     public sealed record LostLease(ILease Lease) : CommitOutcome;

@@ -5,8 +5,8 @@ namespace AspireRedis.Coordination;
 /// <summary>The place where transactions read and commit. Implementations are safe for concurrent use.</summary>
 internal interface IStorage
 {
-    /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
-    Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
+    /// <summary>Returns the current value and version at an address.</summary>
+    Task<StoredValue> ReadAsync(Address address, CancellationToken cancellationToken);
 
     /// <summary>Returns the value and version of a key; null if the value is too large, or another program has written it.</summary>
     Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken);

@@ -23,30 +23,12 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private readonly CommitSender _commits = new(deployment, writer, defaults);
 
-    public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
+    public Task<StoredValue> ReadAsync(Address address, CancellationToken cancellationToken) => address switch
     {
-        if (MarkKey.Parse(key) is { } mark)
-        {
-            return await ReadMarkAsync(mark, cancellationToken).ConfigureAwait(false);
-        }
-
-        var field = HashField.Parse(key);
-        var name = field?.Key ?? key;
-        var fieldName = field?.Name;
-        try
-        {
-            var reading = deployment.PrimaryOf(name).RunCommandAsync(name, GetAsync, repeatable: true, cancellationToken);
-            return Parse(name, await reading.ConfigureAwait(false));
-        }
-        catch (RedisOutcomeUnknownException e)
-        {
-            throw e.AsRead();
-        }
-
-        Task<RedisValue> GetAsync(IDatabase database) => fieldName is null
-            ? database.StringGetAsync(name, CommandFlags.DemandMaster)
-            : database.HashGetAsync(name, fieldName, CommandFlags.DemandMaster);
-    }
+        string key => ReadAsync(key, fieldName: null, cancellationToken),
+        HashField field => ReadAsync(field.Key, field.Name, cancellationToken),
+        MarkKey mark => ReadMarkAsync(mark, cancellationToken),
+    };
 
     public async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
     {
@@ -171,6 +153,23 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
 
     private QueuedLease QueuedLeaseOf(ILease lease) => QueuedLease.Of(lease, deployment)!;
+
+    private async Task<StoredValue> ReadAsync(string key, string? fieldName, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var reading = deployment.PrimaryOf(key).RunCommandAsync(key, GetAsync, repeatable: true, cancellationToken);
+            return Parse(key, await reading.ConfigureAwait(false));
+        }
+        catch (RedisOutcomeUnknownException e)
+        {
+            throw e.AsRead();
+        }
+
+        Task<RedisValue> GetAsync(IDatabase database) => fieldName is null
+            ? database.StringGetAsync(key, CommandFlags.DemandMaster)
+            : database.HashGetAsync(key, fieldName, CommandFlags.DemandMaster);
+    }
 
     private async Task<StoredValue> ReadMarkAsync(MarkKey mark, CancellationToken cancellationToken)
     {

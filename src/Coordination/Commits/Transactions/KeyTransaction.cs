@@ -5,7 +5,7 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Coordination;
 
 /// <summary>Collects the reads and changes of Redis keys in a <see cref="Commit"/>, and keeps them in one partition.</summary>
-/// <remarks>A key may also be the address of a <see cref="HashField"/>. Safe for concurrent use.</remarks>
+/// <remarks>Safe for concurrent use.</remarks>
 /// <param name="commit">The object that collects the reads and changes.</param>
 /// <param name="cache">The source of the values.</param>
 internal abstract class KeyTransaction(Commit commit, ReadCache cache)
@@ -87,60 +87,60 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
     }
 
     /// <summary>Lets the first run use a value instead of reading it. If Redis has another one, the function runs again.</summary>
-    public void Assume(string key, StoredValue value)
+    public void Assume(Address address, StoredValue value)
     {
-        if (commit.IsFirstRun && !cache.Contains(key))
+        if (commit.IsFirstRun && !cache.Contains(address))
         {
             commit.HasAssumedReads = true;
-            cache.Set(key, value);
+            cache.Set(address, value);
         }
     }
 
     /// <summary>Starts to read a key, to save a round trip later.</summary>
-    public void Prefetch(string key) => _ = cache.GetAsync(key).Observed();
+    public void Prefetch(Address address) => _ = cache.GetAsync(address).Observed();
 
     /// <summary>Returns the value of a key, including this transaction's own write; null if it does not exist.</summary>
-    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key)
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(Address address)
     {
         lock (Lock)
         {
-            if (commit.Writes.TryGetValue(key, out var own))
+            if (commit.Writes.TryGetValue(address, out var own))
             {
                 return own.Stored.Value;
             }
         }
 
-        var stored = await ReadStoredAsync(key).ConfigureAwait(false);
+        var stored = await ReadStoredAsync(address).ConfigureAwait(false);
         return stored.Value;
     }
 
     /// <summary>Returns the value and the version that a key had before this transaction.</summary>
-    public async ValueTask<StoredValue> ReadStoredAsync(string key)
+    public async ValueTask<StoredValue> ReadStoredAsync(Address address)
     {
-        var stored = await cache.GetAsync(key).ConfigureAwait(false);
+        var stored = await cache.GetAsync(address).ConfigureAwait(false);
         lock (Lock)
         {
-            Use(key);
-            if (!commit.Reads.ContainsKey(key))
+            Use(address.Key);
+            if (!commit.Reads.ContainsKey(address))
             {
                 commit.ReadBytes += stored.Value?.Length ?? 0;
             }
 
-            commit.Reads[key] = stored.Version;
+            commit.Reads[address] = stored.Version;
         }
 
         return stored;
     }
 
     /// <summary>Replaces a key, and returns its new value and version. A null value deletes it.</summary>
-    public StoredValue Write(string key, byte[]? value, TimeSpan? timeToLive = null, bool keepsTimeToLive = false)
+    public StoredValue Write(Address address, byte[]? value, TimeSpan? timeToLive = null, bool keepsTimeToLive = false)
     {
         var version = Random.Shared.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
         var stored = value is null ? StoredValue.Missing : new(version, value);
         lock (Lock)
         {
-            Use(key);
-            commit.Writes[key] = new Change.Write(key, stored, timeToLive, keepsTimeToLive);
+            Use(address.Key);
+            commit.Writes[address] = new Change.Write(address, stored, timeToLive, keepsTimeToLive);
         }
 
         return stored;

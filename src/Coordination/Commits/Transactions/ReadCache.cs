@@ -6,16 +6,16 @@ namespace AspireRedis.Coordination;
 /// <remarks>A value may be outdated, or its commit may yet fail. That is safe, because each commit checks its own reads.</remarks>
 internal sealed class ReadCache(IStorage storage)
 {
-    private readonly ConcurrentDictionary<string, Task<StoredValue>> _values = new(concurrencyLevel: 1, capacity: 3);
+    private readonly ConcurrentDictionary<Address, Task<StoredValue>> _values = new(concurrencyLevel: 1, capacity: 3);
 
-    public bool Contains(string key) => _values.ContainsKey(key);
+    public bool Contains(Address address) => _values.ContainsKey(address);
 
-    /// <summary>Returns the value of a key. All callers get the same value until <see cref="Set"/> replaces it.</summary>
-    public Task<StoredValue> GetAsync(string key)
-        => _values.GetOrAdd(key, static (key, storage) => storage.ReadAsync(key, CancellationToken.None), storage);
+    /// <summary>Returns the value at an address. All callers get the same value until <see cref="Set"/> replaces it.</summary>
+    public Task<StoredValue> GetAsync(Address address)
+        => _values.GetOrAdd(address, static (address, storage) => storage.ReadAsync(address, CancellationToken.None), storage);
 
-    public void Set(string key, StoredValue value) => _values[key] = Task.FromResult(value);
+    public void Set(Address address, StoredValue value) => _values[address] = Task.FromResult(value);
 
     /// <summary>Frees a value that no caller may use.</summary>
-    public void Remove(string key) => _values.TryRemove(key, out _);
+    public void Remove(Address address) => _values.TryRemove(address, out _);
 }

@@ -257,15 +257,15 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     /// Defers a change until the transaction's function has returned. This lets a synchronous method make a change that depends
     /// on a value in Redis.
     /// </summary>
-    public void Defer(string key, Func<Task> changeAsync)
+    public void Defer(Address address, Func<Task> changeAsync)
     {
         lock (Lock)
         {
-            Use(key);
+            Use(address.Key);
             _deferred.Add(changeAsync);
         }
 
-        Prefetch(key);
+        Prefetch(address);
     }
 
     /// <summary>Adds the changes that depend on stored values to the commit. Call this after the function has returned.</summary>

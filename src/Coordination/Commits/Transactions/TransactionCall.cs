@@ -179,7 +179,7 @@ internal sealed class TransactionCall<T>(
         }
 
         // A conflict on these keys may only mean that an earlier commit of the round has failed. More locks would not help.
-        string[] inherited = queued is null ? [] : [.. commit.Reads.Keys.Where(queued.Round!.HasWritten)];
+        Address[] inherited = queued is null ? [] : [.. commit.Reads.Keys.Where(queued.Round!.HasWritten)];
         var committing = queued?.CommitAsync(commit) ?? store.Queue.CommitWithoutLocksAsync(commit);
         if (kind == CommitKind.Final)
         {
@@ -197,7 +197,7 @@ internal sealed class TransactionCall<T>(
     }
 
     /// <summary>Returns the keys and locks that have made a commit fail. Throws if another run would not help.</summary>
-    private IReadOnlyList<string> ConflictsOf(CommitOutcome outcome)
+    private IReadOnlyList<Address> ConflictsOf(CommitOutcome outcome)
     {
         if (outcome is CommitOutcome.Conflict fenced)
         {
@@ -206,7 +206,7 @@ internal sealed class TransactionCall<T>(
 
         return outcome switch
         {
-            CommitOutcome.Conflict conflict => conflict.Names,
+            CommitOutcome.Conflict conflict => conflict.Places,
             CommitOutcome.LostLease { Lease: var lost } when options.Leases.Contains(lost) => throw lost.ReportFenceRejection(),
             CommitOutcome.ExpiringKey expiring => throw RecordWrite.CreateExpiryException(expiring.Key),
             CommitOutcome.LostLease or CommitOutcome.Success => [],

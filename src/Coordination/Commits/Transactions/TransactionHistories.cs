@@ -105,10 +105,10 @@ internal sealed class TransactionHistories(Transaction tx)
         return name;
     }
 
-    private void WriteForProjections(string key, byte[] value, TimeSpan? timeToLive)
+    private void WriteForProjections(Address address, byte[] value, TimeSpan? timeToLive)
     {
-        tx.Write(key, value, timeToLive);
-        tx.Commit.Writes[key] = tx.Commit.Writes[key] with { ReportsDeletion = true };
+        tx.Write(address, value, timeToLive);
+        tx.Commit.Writes[address] = tx.Commit.Writes[address] with { ReportsDeletion = true };
     }
 
     /// <summary>Appends an entry to the <see cref="ChangeStream"/>.</summary>

@@ -82,13 +82,13 @@ internal class UnitOfWork(string remedy)
         // Otherwise, an instance that has lost its event could commit it after a later one.
         if (Fence is { } fence && HashTag.Has(fence.Field.Key, commit.Partition))
         {
-            commit.Reads[fence.Field.Address] = fence.Version;
+            commit.Reads[fence.Field] = fence.Version;
         }
     }
 
     public void ThrowIfFenced(CommitOutcome.Conflict conflict)
     {
-        if (Fence is { } fence && conflict.Names.Contains(fence.Field.Address))
+        if (Fence is { } fence && conflict.Places.Contains(fence.Field))
         {
             throw new LeaseLostException(fence.Field.Key);
         }

@@ -58,9 +58,11 @@ internal sealed class ReleaseInstance : IAsyncDisposable
 
     public ValueTask DisposeAsync() => ((IAsyncDisposable)_host).DisposeAsync();
 
+    private static bool WritesRecord(Commit commit) => commit.Records.Any(key => commit.Writes.ContainsKey(key));
+
     private async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
     {
-        if (_fault == MigrationFault.UncheckedCatalog && commit.Records.Any(commit.Writes.ContainsKey))
+        if (_fault == MigrationFault.UncheckedCatalog && WritesRecord(commit))
         {
             commit.Reads.Remove($"item:catalog:{commit.Partition}:changes");
         }
@@ -73,7 +75,7 @@ internal sealed class ReleaseInstance : IAsyncDisposable
 
         if (_fault == MigrationFault.IgnoredCrash)
         {
-            return commit.Records.Any(commit.Writes.ContainsKey) ? CommitOutcome.Applied : await storage.CommitAsync(commit);
+            return WritesRecord(commit) ? CommitOutcome.Applied : await storage.CommitAsync(commit);
         }
 
         if (remaining == 0)

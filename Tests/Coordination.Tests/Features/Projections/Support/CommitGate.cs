@@ -24,7 +24,7 @@ internal sealed class CommitGate
 
     public async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
     {
-        var histories = commit.Reads.Keys.Select(key => HashField.Parse(key)?.Key).OfType<string>().ToList();
+        var histories = commit.Reads.Keys.Where(address => address is HashField).Select(address => address.Key).ToList();
         if (_hold is { } hold && histories.Count > 0)
         {
             histories.ForEach(hold.Keys.Enqueue);

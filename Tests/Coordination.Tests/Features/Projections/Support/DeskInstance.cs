@@ -89,9 +89,9 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
 
     private async Task<CommitOutcome> CommitAsync(IStorage real, Commit commit)
     {
-        foreach (var key in commit.Reads.Keys.Where(IsUnchecked).ToList())
+        foreach (var address in commit.Reads.Keys.Where(address => IsUnchecked(address.Key)).ToList())
         {
-            commit.Reads.Remove(key);
+            commit.Reads.Remove(address);
         }
 
         var outcome = await Gate.CommitAsync(commit, real);
@@ -125,7 +125,7 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => (targetMethod!.Name, args) switch
         {
             (nameof(IStorage.CommitAsync), [Commit commit]) => _instance.CommitAsync(_real, commit),
-            (nameof(IStorage.ReadAsync), [string key, CancellationToken token]) => _instance.ReadAsync(_real, key, token),
+            (nameof(IStorage.ReadAsync), [Address { Value: string key }, CancellationToken token]) => _instance.ReadAsync(_real, key, token),
             _ => targetMethod.Invoke(_real, args),
         };
     }

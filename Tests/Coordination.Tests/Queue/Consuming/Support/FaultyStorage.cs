@@ -53,7 +53,7 @@ internal class FaultyStorage : DispatchProxy
         }
         if (_hasPlantedFault)
         {
-            commit.Writes.Keys.Except(commit.Records).ToList().ForEach(key => commit.Writes.Remove(key));
+            commit.Writes.Keys.Except([.. commit.Records]).ToList().ForEach(address => commit.Writes.Remove(address));
         }
         if (luck > 0)
         {

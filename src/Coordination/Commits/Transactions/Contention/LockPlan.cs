@@ -16,7 +16,7 @@ internal sealed record LockPlan(long Ticket, string[] Named, string[] Locks)
     public bool Fits(Commit commit) => Locks.Length == 0 || commit.Partition == HashTag.Of(HashTag.OrDefault(Locks[0]));
 
     /// <summary>Returns the plan for the run that follows a refused commit.</summary>
-    public LockPlan Next(Commit commit, HashSet<string> conflicts)
+    public LockPlan Next(Commit commit, HashSet<Address> conflicts)
     {
         if (!Fits(commit))
         {
@@ -35,7 +35,7 @@ internal sealed record LockPlan(long Ticket, string[] Named, string[] Locks)
         }
 
         // Calls that only read a record do not conflict with each other, so one change of it must not make them all queue.
-        var records = commit.IsFirstRun ? contested.Where(commit.Writes.ContainsKey) : contested;
+        var records = commit.IsFirstRun ? contested.Where(key => commit.Writes.ContainsKey(key)) : contested;
         return this with { Locks = LocksOf(records) };
     }
 

@@ -19,7 +19,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
     // Newer calls may join only for this long after the first commit, so that they cannot starve other instances.
     private static readonly TimeSpan s_admissionPeriod = TimeSpan.FromMilliseconds(25);
 
-    private readonly HashSet<string> _writtenKeys = [];
+    private readonly HashSet<Address> _writtenKeys = [];
     private long? _firstCommitAt;
     private int _users = 1;
 
@@ -35,7 +35,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
     public bool Holds(string name) => Leases.Exists(lease => lease.Resource == name);
 
     /// <summary>Returns whether an earlier call of this round has written a key.</summary>
-    public bool HasWritten(string key) => _writtenKeys.Contains(key);
+    public bool HasWritten(Address address) => _writtenKeys.Contains(address);
 
     /// <summary>Adds a call, if the round is open and holds exactly the locks that the call needs.</summary>
     public bool TryAdmit(QueuedRun run)

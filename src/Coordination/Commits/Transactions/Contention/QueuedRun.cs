@@ -69,7 +69,7 @@ internal sealed class QueuedRun(RedisStore store, LockPlan plan, Commit lastComm
     {
         if (!plan.Fits(commit))
         {
-            return Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict(plan.Locks));
+            return Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict([.. plan.Locks]));
         }
 
         var committing = Round!.CommitAsync(commit);

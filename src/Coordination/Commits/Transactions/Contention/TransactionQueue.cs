@@ -19,7 +19,12 @@ internal sealed class TransactionQueue(IStorage storage)
     {
         // Redis cannot check this, because only the first waiter of this instance queues there.
         var busyLocks = commit.FreeLocks.FindAll(HasLine);
-        return busyLocks.Count > 0 ? Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict(busyLocks)) : storage.CommitAsync(commit);
+        if (busyLocks.Count > 0)
+        {
+            return Task.FromResult<CommitOutcome>(new CommitOutcome.Conflict([.. busyLocks]));
+        }
+
+        return storage.CommitAsync(commit);
     }
 
     /// <summary>Queues a transaction for the lock that it needs. The caller must later call <see cref="LeaveAsync"/>.</summary>
@@ -39,7 +44,7 @@ internal sealed class TransactionQueue(IStorage storage)
     public void Prefetch(QueuedRun run)
     {
         var cache = run.Round!.Cache;
-        List<string> keys = [.. run.LastCommit.Reads.Keys];
+        List<Address> keys = [.. run.LastCommit.Reads.Keys];
         if (keys.TrueForAll(cache.Contains))
         {
             return;

@@ -24,7 +24,7 @@ internal sealed record SliceStart(SourceRecord Record, string? Id, string Key, S
 /// <param name="End">The position after the events.</param>
 /// <param name="Length">The number of events that the history had.</param>
 /// <param name="Evidence">The value from which the slice follows: its last event, or a key that a deletion has removed.</param>
-internal sealed record HistorySlice(SliceStart Start, HistoryPosition End, long Length, (string Key, StoredValue Value) Evidence)
+internal sealed record HistorySlice(SliceStart Start, HistoryPosition End, long Length, (Address Key, StoredValue Value) Evidence)
 {
     public IReadOnlyList<EncodedEvent> Events { get; init; } = [];
 

@@ -232,7 +232,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
     private HistorySlice Leave(SliceStart start, string lastDeletion)
     {
         var end = new HistoryPosition(start.Position?.Count ?? 0) { LastDeletion = lastDeletion };
-        var missingKey = start.Id is null ? start.Record.Name.IdKeyIn(source.Type) : RecordHistory.AddressOf(source.Type, start.Id, 1);
+        Address missingKey = start.Id is null ? start.Record.Name.IdKeyIn(source.Type) : RecordHistory.AddressOf(source.Type, start.Id, 1);
         return new HistorySlice(start, end, Length: 0, (missingKey, StoredValue.Missing)) { Changes = DeleteOwnRow(start) };
     }
 

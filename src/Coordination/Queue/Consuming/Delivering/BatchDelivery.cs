@@ -85,7 +85,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         {
             other.MayHaveMark = true;
             other.Mark.AssumeMissing(tx);
-            tx.Prefetch(other.Mark.Address);
+            tx.Prefetch(other.Mark.Place);
         }
 
         await function(tx).ConfigureAwait(false);

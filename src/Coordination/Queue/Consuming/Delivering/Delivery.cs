@@ -186,7 +186,7 @@ internal sealed class Delivery : UnitOfWork
                 .ConfigureAwait(false);
         }
 
-        var stored = await _group.Store.Storage.ReadAsync(Mark.Address, Token).ConfigureAwait(false);
+        var stored = await _group.Store.Storage.ReadAsync(Mark.Place, Token).ConfigureAwait(false);
         if (stored.Value is null)
         {
             return false;

@@ -25,8 +25,6 @@ internal sealed record Mark(string Partition, string Group, string Hash)
 
     public MarkKey Place { get; } = new($"handled:{Partition}:{Group}", Hash[..StoredHashLength]);
 
-    public string Address => field ??= Place.Address;
-
     /// <summary>Gets the text that identifies the group and the event.</summary>
     public string DeliveryId => $"{Group}:{Hash}";
 
@@ -40,15 +38,15 @@ internal sealed record Mark(string Partition, string Group, string Hash)
     }
 
     /// <summary>Saves the read of a mark that usually does not exist. The commit still checks it.</summary>
-    public void AssumeMissing(Transaction tx) => tx.Assume(Address, StoredValue.Missing);
+    public void AssumeMissing(Transaction tx) => tx.Assume(Place, StoredValue.Missing);
 
     /// <summary>Returns the value; null if there is no mark.</summary>
     public async Task<string?> ReadAsync(Transaction tx)
     {
         tx.Use(Place.Key);
-        var stored = await tx.ReadAsync(Address).ConfigureAwait(false);
+        var stored = await tx.ReadAsync(Place).ConfigureAwait(false);
         return stored is { } value ? Encoding.UTF8.GetString(value.Span) : null;
     }
 
-    public void Write(Transaction tx, string value) => tx.Write(Address, Encoding.UTF8.GetBytes(value), s_maxAge);
+    public void Write(Transaction tx, string value) => tx.Write(Place, Encoding.UTF8.GetBytes(value), s_maxAge);
 }
