@@ -35,7 +35,7 @@ public static class RedisClientBuilderExtensions
     /// </item>
     /// <item>
     /// <c>consumers</c> is degraded if a consumer group exceeds a limit in the section <c>Consumer:Health</c>, if
-    /// another service has used its name for ten minutes, or if an earlier release has left work in a group that no service runs.
+    /// another service uses its name for other handlers, or if an earlier release has left work in a group that no service runs.
     /// </item>
     /// <item>
     /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck

@@ -23,7 +23,8 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
 
     public List<OutboxEvent> Published { get; } = [];
 
-    /// <summary>Gets the rows that the last commit has noted in Redis, including those that an earlier relay has left there.</summary>
+    /// <summary>Gets the rows that Redis lists as published after the last commit. The relay skips a listed row.</summary>
+    /// <remarks>The list can include rows that an earlier relay has published.</remarks>
     public HashSet<RelayedRow> Noted { get; private set; } = [];
 
     /// <summary>Gets the rows that have failed after all earlier rows with their key were published.</summary>

@@ -8,7 +8,10 @@ internal sealed class DeletionSubscription(RedisStore store, string version, Bui
 {
     private static readonly RedisTransactionOptions s_evenIfFull = new() { EvenIfFull = true };
 
-    /// <summary>Lists the current build in all partitions of some record types. Removes the version if that is being deleted.</summary>
+    /// <summary>
+    /// Registers the current build in each partition of the sources, so that they keep deleted histories for it.
+    /// If this version of the projection is being deleted, removes its registration instead.
+    /// </summary>
     /// <param name="sources">The record types.</param>
     /// <param name="expected">The build that the caller has last seen. A partition that lists it needs no commit.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
