@@ -118,10 +118,10 @@ internal sealed class TestClient : IAsyncDisposable
     {
         var progress = new RecordDeclaration { Name = Progress.NameOf(topic.Name), Partitions = topic.Partitions };
         var json = JsonSerializerOptions.Web;
+        var declared = new Dictionary<Type, RecordDeclaration> { [typeof(Progress)] = progress };
         return new RedisStore(
-            _storage, Leases, new RecordTypes(new Dictionary<Type, RecordDeclaration> { [typeof(Progress)] = progress }, json),
-            topic.Types, new ChannelTypes(new Dictionary<Type, RedisChannelOptions>(), json),
-            () => throw new NotSupportedException("This store has no projections."), Clock, NullLogger.Instance)
+            _storage, Leases, new RecordTypes(declared, DeploymentTypes.PolicyOf, json), topic.Types,
+            new ChannelTypes(new Dictionary<Type, RedisChannelOptions>(), json), extensions: [], Clock, NullLogger.Instance)
         {
             Service = new ServiceName("tests", IsMissing: false),
             SharedNames = new HashSet<string>(),

@@ -16,7 +16,7 @@ internal enum FindingSeverity
     Failure,
 }
 
-/// <summary>A problem that a rule or failing work has found. Health checks, the page and the dashboard only show it.</summary>
+/// <summary>A problem that a rule or failing work has found.</summary>
 /// <param name="Severity">The severity.</param>
 /// <param name="Title">The few words that a row of the dashboard shows.</param>
 /// <param name="Key">

@@ -53,7 +53,7 @@ internal sealed class DeploymentRoot
             types.Records,
             types.Events,
             types.Channels,
-            GetProjections,
+            [.. application.GetKeyedServices<StoreExtensionFactory>(id.Name), CreateProjections],
             Clock,
             Logger<RedisStore>())
         {
@@ -61,7 +61,6 @@ internal sealed class DeploymentRoot
             SharedNames = types.Options.Release.Shared,
             Headers = new OutgoingHeaders(() => [.. application.GetKeyedServices<IHeaderSource>(id.Name)]),
         };
-        Store.Extensions = [.. application.GetKeyedServices<StoreExtensionFactory>(id.Name).Select(create => create(Store))];
 
         var jobs = application.GetKeyedServices<JobDefinition>(id.Name)
             .Concat(RecordMigrations.DefineJobs(types.Records, id.Name))
@@ -78,7 +77,6 @@ internal sealed class DeploymentRoot
             backend.ListWritersAsync,
             Jobs,
             Logger<RecordMigrations>());
-        Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
         GroupWatcher = new GroupWatcher(
             Service,
@@ -115,7 +113,7 @@ internal sealed class DeploymentRoot
 
     public RecordMigrations Migrations { get; }
 
-    public ProjectionService Projections { get; }
+    public ProjectionService Projections => Store.Extension<ProjectionService>();
 
     public MigrationsAndBuilds MigrationsAndBuilds { get; }
 
@@ -210,7 +208,7 @@ internal sealed class DeploymentRoot
         redis.Deployment,
         redis.Instances.OwnIdPrefix,
         Types.Events,
-        Store.Extensions,
+        [.. Store.Extensions.OfType<IStoreExtension>()],
         Consumers,
         GroupWatcher,
         JobService,
@@ -242,7 +240,8 @@ internal sealed class DeploymentRoot
         return new ServiceName(ofHost, IsMissing: !Backend.IsInMemory);
     }
 
-    private ProjectionService GetProjections() => Projections;
+    private ProjectionService CreateProjections(RedisStore store)
+        => new(store, Backend.ConsumerGroups, Backend.Region, Logger<ProjectionService>());
 
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,

@@ -9,7 +9,7 @@ internal sealed class DeploymentTypes
         var handledEvents = options.Handlers.Select(handler => handler.Event);
 
         Options = options;
-        Records = new RecordTypes(options.Records, json, options.Events.Values.Select(events => events.Stream));
+        Records = new RecordTypes(options.Records, PolicyOf, json, options.Events.Values.Select(events => events.Stream));
         Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents, options.BaggageKeys);
         Channels = new ChannelTypes(options.Channels, json) { BaggageKeys = options.BaggageKeys };
 
@@ -27,4 +27,14 @@ internal sealed class DeploymentTypes
     public EventTypes Events { get; }
 
     public ChannelTypes Channels { get; }
+
+    public static RecordPolicy PolicyOf(RecordDeclaration declaration)
+    {
+        if (declaration.IsOfLibrary)
+        {
+            return JobRecordPolicy.Instance;
+        }
+
+        return declaration.Projected.Count > 0 ? RowPolicy.Instance : RecordPolicy.OfApplication;
+    }
 }

@@ -25,21 +25,14 @@ internal sealed class RecordType
     private readonly string _shapeWithUnknown;
 
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or an option is invalid.</exception>
-    public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
+    public RecordType(Type type, RecordDeclaration options, RecordPolicy policy, JsonSerializerOptions json)
     {
         Options = options;
         InputLimits.CheckName(options.Name, "The name of a record");
         NameWithoutVersion = TypeName.Of(type, options.Name);
-
-        // Each version of a projection has its own keys, so that two can run side by side.
-        Name = IsProjection ? $"{NameWithoutVersion}{VersionMark}{options.Version}" : NameWithoutVersion;
+        Policy = policy;
+        Name = policy.NameInKeys(type, NameWithoutVersion, options.Version);
         options.Validate(type);
-        if (BelongsToJobs && !options.IsOfLibrary)
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has the name '{Name}', but names that begin with '{JobPrefix}' are reserved. "
-                + "Declare another Name.");
-        }
 
         Changes = TypeChange.AllOf(options);
         IsWriter = Changes.Count > 0;
@@ -63,12 +56,10 @@ internal sealed class RecordType
 
     public string NameWithoutVersion { get; }
 
-    public bool IsProjection => Options.Projected.Count > 0;
+    public RecordPolicy Policy { get; }
 
     /// <summary>Gets or sets the cached result of <see cref="ChangeStream.EventTypeOf"/>.</summary>
     public EventType? ChangeEvents { get; set; }
-
-    public bool BelongsToJobs => Name.StartsWith(JobPrefix, StringComparison.Ordinal);
 
     public RecordDeclaration Options { get; }
 

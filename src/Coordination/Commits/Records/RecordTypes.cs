@@ -7,9 +7,10 @@ namespace AspireRedis.Coordination;
 internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
-    private readonly ConcurrentDictionary<(string Name, bool IsProjection), Type> _names = new();
+    private readonly ConcurrentDictionary<(string Name, RecordPolicy Policy), Type> _names = new();
     private readonly ConcurrentDictionary<RecordType, bool> _written = new();
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
+    private readonly Func<RecordDeclaration, RecordPolicy> _policyOf;
 
     // The keys of these begin like those of a record type with the same name. The id 'dead' would select the dead letters.
     private readonly HashSet<string?> _takenNames = ["lock", "handled"];
@@ -17,11 +18,13 @@ internal sealed class RecordTypes
     /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
     public RecordTypes(
         IReadOnlyDictionary<Type, RecordDeclaration> configured,
+        Func<RecordDeclaration, RecordPolicy> policyOf,
         JsonSerializerOptions json,
         IEnumerable<string?>? streams = null)
     {
         _takenNames.UnionWith(streams ?? []);
         _configured = configured;
+        _policyOf = policyOf;
         Json = StoredJson.From(json);
         foreach (var type in configured.Keys)
         {
@@ -66,7 +69,7 @@ internal sealed class RecordTypes
         }
 
         var declaration = _configured.GetValueOrDefault(type) ?? RecordDeclaration.DefaultOf(type);
-        var created = new RecordType(type, declaration, Json);
+        var created = new RecordType(type, declaration, _policyOf(declaration), Json);
         if (IsNameTaken(created))
         {
             throw new InvalidOperationException(
@@ -75,7 +78,7 @@ internal sealed class RecordTypes
         }
 
         // The keys of a projection contain its version, so it can take the name of the records that it replaces.
-        var owner = _names.GetOrAdd((created.NameWithoutVersion, created.IsProjection), type);
+        var owner = _names.GetOrAdd((created.NameWithoutVersion, created.Policy), type);
         if (owner != type)
         {
             throw TypeName.Clash(created.NameWithoutVersion, owner, type);

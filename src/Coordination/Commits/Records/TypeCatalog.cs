@@ -21,10 +21,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     public bool HasChangeToFinish => type.Changes.Any(change => StageOf(change) == ChangeStage.Provisional && !StaysTolerant(change));
 
     /// <summary>Gets a value indicating whether a write of this instance must store the catalog too.</summary>
-    public bool IsChangedByWrite => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : IsNeeded;
-
-    // With a stored catalog, one service could block the jobs of all others. A projection is rebuilt, and never migrated.
-    private bool IsNeeded => !type.BelongsToJobs && !type.IsProjection;
+    public bool IsChangedByWrite => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : type.Policy.HasCatalog;
 
     private IEnumerable<TypeChange> ChangesUndoneByWrite
         => _stages.Keys.Where(change => _stages[change] == ChangeStage.Provisional && !type.Changes.Contains(change.Scanned ?? change));

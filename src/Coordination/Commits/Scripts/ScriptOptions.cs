@@ -22,8 +22,8 @@ public sealed class ScriptOptions
     public IReadOnlyList<ILease> Leases { get; set; } = [];
 
     /// <summary>
-    /// Gets or sets the servers that must have the script's writes, and everything that it has read, before the call
-    /// returns. The default is null, which uses the default durability of the deployment.
+    /// Gets or sets the level of durability. The call returns when the script's writes, and the data that it has read, have reached
+    /// this level. The default is null, which uses the level of the deployment.
     /// </summary>
     public Durability? Durability { get; set; }
 }

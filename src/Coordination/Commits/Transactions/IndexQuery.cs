@@ -32,9 +32,9 @@ internal sealed class IndexQuery(QueryTerms terms, ILogger logger, CancellationT
     /// <summary>Returns the result of a read during which the index was complete.</summary>
     private async Task<T> RunAsync<T>(Func<Task<T>> readAsync)
     {
-        if (_type.IsProjection)
+        if (!_type.Policy.HasCatalog)
         {
-            return await _store.Projections.ReadAsync(_type, terms.Tags, readAsync, cancellationToken).ConfigureAwait(false);
+            return await _type.Policy.ReadAsync(_store, _type, terms.Tags, readAsync, cancellationToken).ConfigureAwait(false);
         }
 
         var catalogs = await _store.ReadCatalogsAsync(_type, terms.Tags, cancellationToken).ConfigureAwait(false);

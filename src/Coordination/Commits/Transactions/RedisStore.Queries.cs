@@ -40,13 +40,13 @@ internal sealed partial class RedisStore
         ThrowIfInsideFunction();
         OptionRange.Check(count, 1, MaxPage);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        return await new IndexQuery(terms, logger, cancellationToken).ListAsync<T>(count, after).ConfigureAwait(false);
+        return await new IndexQuery(terms, _logger, cancellationToken).ListAsync<T>(count, after).ConfigureAwait(false);
     }
 
     public async Task<long> CountAsync(QueryTerms terms, CancellationToken cancellationToken)
     {
         ThrowIfInsideFunction();
-        return await new IndexQuery(terms, logger, cancellationToken).CountAsync().ConfigureAwait(false);
+        return await new IndexQuery(terms, _logger, cancellationToken).CountAsync().ConfigureAwait(false);
     }
 
     public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
@@ -68,7 +68,7 @@ internal sealed partial class RedisStore
         ArgumentOutOfRangeException.ThrowIfNegative(version);
         ThrowIfInsideFunction();
         var history = HistoryOf<T>(id.Text, cancellationToken);
-        await storage.EnsureAsync(records.Of<T>().Layout, store: false, cancellationToken).ConfigureAwait(false);
+        await Storage.EnsureAsync(Records.Of<T>().Layout, store: false, cancellationToken).ConfigureAwait(false);
         try
         {
             return (T?)await history.FoldAsync(Replay.None, version).ConfigureAwait(false);
@@ -90,7 +90,7 @@ internal sealed partial class RedisStore
     {
         if (_typesWithMissingProperty.TryAdd(type, true))
         {
-            logger.LogWarning(
+            _logger.LogWarning(
                 "A stored state of the record {Record} lacks a property of its class, so each read replays its history until the next "
                 + "append. To replay each history only once, increase the record's Version.",
                 type.Name);
@@ -103,16 +103,19 @@ internal sealed partial class RedisStore
 
     public async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, IEnumerable<string> tags, CancellationToken cancellationToken)
     {
-        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        await Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
 
-        var reads = tags.Select(tag => storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
+        var reads = tags.Select(tag => Storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
         var values = await Task.WhenAll(reads).ConfigureAwait(false);
         return [.. values.Select(stored => new TypeCatalog(type, stored))];
     }
 
     /// <summary>Returns a record outside of a transaction; null if it does not exist.</summary>
     public Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
-        => CompleteReadAsync(type, BeginRead(type, id, cancellationToken), cancellationToken);
+    {
+        var key = type.KeyOf(id);
+        return CompleteReadAsync(type, new RecordRead(id, key, Storage.ReadAsync(key, cancellationToken)), cancellationToken);
+    }
 
     /// <summary>Returns the record of a read that has begun, after replaying its history if necessary; null if it does not exist.</summary>
     public async Task<StoredRecord?> CompleteReadAsync(RecordType type, RecordRead read, CancellationToken cancellationToken)
@@ -122,7 +125,7 @@ internal sealed partial class RedisStore
         // Until the first record of a type is written, each read checks its partitions. Both share a round trip.
         try
         {
-            await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+            await Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
         }
         catch
         {
@@ -134,18 +137,12 @@ internal sealed partial class RedisStore
         var record = StoredRecord.Parse(key, stored.Value);
         if (!type.NeedsReplay(record))
         {
-            UnitOfWork.Current?.RememberRead(storage, key, stored);
+            UnitOfWork.Current?.RememberRead(Storage, key, stored);
             return record;
         }
 
         // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
         return await ReadInTransactionAsync(type, id, cancellationToken).ConfigureAwait(false);
-    }
-
-    private RecordRead BeginRead(RecordType type, string id, CancellationToken cancellationToken)
-    {
-        var key = type.KeyOf(id);
-        return new RecordRead(id, key, storage.ReadAsync(key, cancellationToken));
     }
 
     private Task<StoredRecord?> ReadInTransactionAsync(RecordType type, string id, CancellationToken cancellationToken)
@@ -155,13 +152,13 @@ internal sealed partial class RedisStore
         where T : class
     {
         ArgumentNullException.ThrowIfNull(index);
-        var type = records.Of<T>();
+        var type = Records.Of<T>();
         var declared = type.IndexOf(index.Declaration);
-        return new QueryTerms(this, type, declared, declared.GetListName(value, id: null, records.Json));
+        return new QueryTerms(this, type, declared, declared.GetListName(value, id: null, Records.Json));
     }
 
     private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)
-        => new(records.Of<T>(), id, events, (key, versions) => storage.ReadFieldsAsync(key, versions, cancellationToken));
+        => new(Records.Of<T>(), id, Events, (key, versions) => Storage.ReadFieldsAsync(key, versions, cancellationToken));
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
         where T : class

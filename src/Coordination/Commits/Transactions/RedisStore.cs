@@ -4,32 +4,46 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>Starts a <see cref="TransactionCall{T}"/> for each transaction, and reads records outside of transactions.</summary>
-internal sealed partial class RedisStore(
-    IStorage storage,
-    ILeaseProvider leases,
-    RecordTypes records,
-    EventTypes events,
-    ChannelTypes channels,
-    Func<IProjectionRows> getProjections,
-    TimeProvider clock,
-    ILogger logger) : IRedisStore
+internal sealed partial class RedisStore : IRedisStore
 {
     private const int MaxPage = 1000;
 
     private static readonly RedisTransactionOptions s_defaults = new();
 
-    public IStorage Storage => storage;
+    private readonly ILogger _logger;
 
-    public RecordTypes Records => records;
+    public RedisStore(
+        IStorage storage,
+        ILeaseProvider leases,
+        RecordTypes records,
+        EventTypes events,
+        ChannelTypes channels,
+        IEnumerable<StoreExtensionFactory> extensions,
+        TimeProvider clock,
+        ILogger logger)
+    {
+        _logger = logger;
+        Storage = storage;
+        Leases = leases;
+        Records = records;
+        Events = events;
+        Channels = channels;
+        Clock = clock;
+        Queue = new TransactionQueue(storage);
+        Replays = new HistoryReplays(storage, events);
+        Telemetry = new LeaseTelemetry("lease", logger);
+        Extensions = [.. extensions.Select(create => create(this))];
+    }
 
-    public EventTypes Events => events;
+    public IStorage Storage { get; }
 
-    public ChannelTypes Channels => channels;
+    public RecordTypes Records { get; }
 
-    public IReadOnlyList<IStoreExtension> Extensions { get; set; } = [];
+    public EventTypes Events { get; }
 
-    /// <summary>Gets the projections. They need this store, so its constructor cannot take them directly.</summary>
-    public IProjectionRows Projections => getProjections();
+    public ChannelTypes Channels { get; }
+
+    public IReadOnlyList<object> Extensions { get; }
 
     public required ServiceName Service { get; init; }
 
@@ -40,15 +54,17 @@ internal sealed partial class RedisStore(
 
     public OutgoingHeaders Headers { get; init; } = new(() => []);
 
-    public TimeProvider Clock => clock;
+    public TimeProvider Clock { get; }
 
-    public TransactionQueue Queue { get; } = new(storage);
+    public TransactionQueue Queue { get; }
 
-    public HistoryReplays Replays { get; } = new(storage, events);
+    public HistoryReplays Replays { get; }
 
-    public ILeaseProvider Leases => leases;
+    public ILeaseProvider Leases { get; }
 
-    public LeaseTelemetry Telemetry { get; } = new("lease", logger);
+    public LeaseTelemetry Telemetry { get; }
+
+    public T Extension<T>() => Extensions.OfType<T>().First();
 
     public Task<TResult> TransactAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction,
@@ -116,14 +132,9 @@ internal sealed partial class RedisStore(
         where T : class
     {
         ThrowIfInsideFunction();
-        var type = records.Of<T>();
-        if (type.IsProjection)
-        {
-            return type.Read<T>(type.KeyOf(id.Text), await ReadRowAsync(type, id.Text, cancellationToken).ConfigureAwait(false));
-        }
-
-        var read = BeginRead(type, id.Text, cancellationToken);
-        return type.Read<T>(read.Key, await CompleteReadAsync(type, read, cancellationToken).ConfigureAwait(false));
+        var type = Records.Of<T>();
+        var record = await type.Policy.ReadAsync(this, type, id.Text, cancellationToken).ConfigureAwait(false);
+        return type.Read<T>(type.KeyOf(id.Text), record);
     }
 
     public async Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<string> ids, CancellationToken cancellationToken = default)
@@ -131,7 +142,7 @@ internal sealed partial class RedisStore(
     {
         ArgumentNullException.ThrowIfNull(ids);
         ThrowIfInsideFunction();
-        var type = records.Of<T>();
+        var type = Records.Of<T>();
         var all = ids.ToList();
         var tags = all.Select(type.TagOf).Distinct().ToList();
         if (tags is [])
@@ -139,10 +150,9 @@ internal sealed partial class RedisStore(
             return [];
         }
 
-        var reading = type.IsProjection ? Projections.ReadAsync(type, tags, ReadAllAsync, cancellationToken) : ReadAllAsync();
-        return await reading.ConfigureAwait(false);
+        return await type.Policy.ReadAsync(this, type, tags, ReadAllAsync, cancellationToken).ConfigureAwait(false);
 
-        Task<List<T?>> ReadAllAsync() => new RecordBatches(storage, type, cancellationToken).SelectAsync(all, ReadAsync);
+        Task<List<T?>> ReadAllAsync() => new RecordBatches(Storage, type, cancellationToken).SelectAsync(all, ReadAsync);
 
         async Task<T?> ReadAsync(RecordRead read)
             => type.Read<T>(read.Key, await CompleteReadAsync(type, read, cancellationToken).ConfigureAwait(false));
@@ -152,11 +162,11 @@ internal sealed partial class RedisStore(
         where T : class
     {
         ThrowIfInsideFunction();
-        return Projections.CatchUpAsync(typeof(T), id.Text, cancellationToken);
+        return Extension<IHistoryFollower>().CatchUpAsync(typeof(T), id.Text, cancellationToken);
     }
 
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
-        => storage.DefaultDurabilityAsync(cancellationToken);
+        => Storage.DefaultDurabilityAsync(cancellationToken);
 
     private static Func<Transaction, Task<bool>> WithResult(Func<Transaction, Task> function) => async tx =>
     {
@@ -164,9 +174,6 @@ internal sealed partial class RedisStore(
         await function(tx).ConfigureAwait(false);
         return true;
     };
-
-    private Task<StoredRecord?> ReadRowAsync(RecordType rows, string id, CancellationToken cancellationToken)
-        => Projections.ReadAsync(rows, [rows.TagOf(id)], () => ReadRecordAsync(rows, id, cancellationToken), cancellationToken);
 
     private Task<T> StartAsync<T>(
         Func<Transaction, Task<T>> function,

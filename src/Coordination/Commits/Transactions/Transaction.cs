@@ -353,9 +353,9 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     private RecordType WritableTypeOf<T>()
     {
         var type = Store.Records.Of<T>();
-        if (type.IsProjection)
+        if (type.Policy.ReadOnlyReason is { } reason)
         {
-            throw new InvalidOperationException($"'{type.Name}' is a projection, so only events change its rows.");
+            throw new InvalidOperationException($"'{type.Name}' {reason}.");
         }
 
         return type;

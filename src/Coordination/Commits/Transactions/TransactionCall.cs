@@ -232,7 +232,8 @@ internal sealed class TransactionCall<T>(
             transaction.DiscardChanges();
         }
 
-        // An exception also reveals what the function has read, so it needs the fences too.
+        // Check the leases even if the function has thrown. Otherwise, a former holder could get an exception that is based on
+        // a later holder's data.
         try
         {
             await FenceAsync(transaction).ConfigureAwait(false);

@@ -25,9 +25,9 @@ internal sealed class TransactionRecords(Transaction tx)
         var key = type.KeyOf(id);
         tx.Input.AddRead(key);
         var own = FindWrite(key);
-        if (own is null && type.IsProjection)
+        if (own is null)
         {
-            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
+            await type.Policy.RequireReadyAsync(tx, type, tx.Commit.Partition).ConfigureAwait(false);
         }
 
         var stored = own is null ? await ReadKeyAsync(type, key).ConfigureAwait(false) : own.Record;
@@ -117,7 +117,7 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         // A migration only rewrites what the owners have stored, and a service that only reads may run it.
-        if (write.IsInput || write.Type.IsProjection)
+        if (write.IsInput || write.Type.Policy.ReadOnlyReason is not null)
         {
             tx.UseName(NameKind.Record, write.Type.NameWithoutVersion, write.Type.Layout, write.Type.OwnerClass);
         }

@@ -124,8 +124,7 @@ internal sealed class RecordMigrations(
     // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
     private static IEnumerable<RecordType> TypesIn(RecordTypes records) => records.All
         .Where(type => type.IsUsed || type.IsWriter)
-        .Where(type => !type.IsProjection)
-        .Where(type => !type.Options.IsOfLibrary);
+        .Where(type => type.Policy.HasCatalog);
 
     private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;
 

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>Runs the projections that this instance declares.</summary>
-internal sealed class ProjectionService : BackgroundService, IProjections, IProjectionRows
+internal sealed class ProjectionService : BackgroundService, IProjections, IHistoryFollower
 {
     private readonly RedisStore _store;
     private readonly IConsumerGroups _groups;
@@ -20,7 +20,7 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
         _store = store;
         _groups = groups;
         _logger = logger;
-        foreach (var rows in store.Records.All.Where(type => type.IsProjection))
+        foreach (var rows in store.Records.All.Where(type => type.Policy is RowPolicy))
         {
             var projection = new Projection(store, rows, logger);
             _keepers.Add(new ProjectionKeeper(projection, groups, region));
@@ -72,10 +72,7 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
         return new ProjectionVersions(_store, _groups, name, _logger).DeleteAllAsync(cancellationToken);
     }
 
-    public Task<T> ReadAsync<T>(RecordType rows, IReadOnlyList<string> tags, Func<Task<T>> readAsync, CancellationToken cancellationToken)
-        => _readers[rows].ReadAsync(tags, readAsync, cancellationToken);
-
-    public Task RequireReadyAsync(Transaction tx, RecordType rows, string tag) => _readers[rows].RequireReadyAsync(tx, tag);
+    public RowReader ReaderOf(RecordType rows) => _readers[rows];
 
     public async Task CatchUpAsync(Type sourceType, string id, CancellationToken cancellationToken)
     {

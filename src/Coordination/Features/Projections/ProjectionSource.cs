@@ -12,7 +12,7 @@ internal sealed class ProjectionSource
     {
         _rules = [.. declared.Rules.SelectMany(rule => SplitIntoCases(rule, store.Events))];
         Type = store.Records.Of(declared.Type);
-        if (Type.IsProjection)
+        if (Type.Policy is RowPolicy)
         {
             throw new InvalidOperationException(
                 $"The projection '{rows.Name}' projects '{Type.Name}', which has no history. Project the sources of that type instead.");

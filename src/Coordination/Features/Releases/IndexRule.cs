@@ -9,7 +9,7 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
 
     /// <summary>Lists the comparisons of the application's records. <see cref="ProjectionRules"/> compares those of rows.</summary>
     public static IEnumerable<Comparison> List(RedisStore store, RedisDeployment deployment, RecordSample sample) => store.Records.All
-        .Where(type => type.Options.Indexes.Count > 0 && !type.Options.IsOfLibrary && !type.IsProjection)
+        .Where(type => type.Options.Indexes.Count > 0 && type.Policy.HasCatalog)
         .Select(type => new Comparison(
             $"the indexes of '{type.Name}'", token => new IndexRule(type, store, deployment).CompareAsync(sample, token)));
 
@@ -25,7 +25,7 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
     {
         // An id or an indexed value can be personal data, so the message has neither.
         var problem = $"The index '{index.Name}' now places stored records of '{type.Name}' differently, so queries would be wrong.";
-        return type.IsProjection
+        return type.Policy is RowPolicy
             ? $"{problem} {ProjectionIdentity.RemedyFor(type)}"
             : $"{problem} Give the index a new name, and add .RemoveIndex(\"{index.Name}\").";
     }

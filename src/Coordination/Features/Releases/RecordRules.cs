@@ -12,7 +12,7 @@ internal sealed class RecordRules(RedisStore store)
 
     /// <summary>Gets the types that this instance has written.</summary>
     public IEnumerable<Fact> Facts => store.Records.Written
-        .Where(type => !type.IsProjection && !type.Options.IsOfLibrary)
+        .Where(type => type.Policy.HasCatalog)
         .SelectMany(type => _facts.GetOrAdd(type, FactsOf))
         .Union(_pathsOfEarlierWrites.Keys);
 

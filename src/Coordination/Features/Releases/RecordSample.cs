@@ -27,7 +27,7 @@ internal sealed class RecordSample(RedisStore store, SampleScan scan, ILogger lo
     {
         // This precedes the turn. Otherwise, each type would wait for the timeouts of all others whose shard is down.
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
-        if (!type.IsProjection && !catalogs.Exists(catalog => catalog.IsStored))
+        if (type.Policy.HasCatalog && !catalogs.Exists(catalog => catalog.IsStored))
         {
             return [];
         }

@@ -87,7 +87,7 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
     private static RecordType RowsOf(ProjectionVersion version)
     {
         var declaration = new RecordDeclaration { Name = version.Name, Partitions = version.Partitions };
-        return new RecordType(typeof(RemovedRow), declaration, ProjectionJson.Default.Options);
+        return new RecordType(typeof(RemovedRow), declaration, RecordPolicy.OfApplication, ProjectionJson.Default.Options);
     }
 
     private async Task DeleteAsync(ProjectionVersion version, CancellationToken cancellationToken)
