@@ -104,7 +104,7 @@ public sealed class JobRecoveryTests(RedisFixture redis) : IClassFixture<RedisFi
 
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
         {
-            if (ReadsWithoutJob > 0 && args is [string key, CancellationToken] && key.EndsWith(":ann", StringComparison.Ordinal))
+            if (ReadsWithoutJob > 0 && args is [Address address, CancellationToken] && address.Key.EndsWith(":ann", StringComparison.Ordinal))
             {
                 ReadsWithoutJob--;
                 return Task.FromResult(StoredValue.Missing);

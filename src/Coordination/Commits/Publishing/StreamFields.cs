@@ -155,6 +155,17 @@ internal static partial class StreamFields
         return $"{entryId}-{Convert.ToHexStringLower(hash.GetHashAndReset(), 0, 8)}";
     }
 
+    internal static long BytesOf(RedisValue[] fields)
+    {
+        var bytes = 0L;
+        foreach (var field in fields)
+        {
+            bytes += field.Length();
+        }
+
+        return bytes;
+    }
+
     internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);
 
     internal static RedisValue Find(NameValueEntry[] fields, RedisValue name)

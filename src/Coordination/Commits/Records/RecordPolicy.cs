@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>How the records of a type are named, written and read. This class is for the application's records.</summary>
+/// <summary>How the records of a type are named and written. This class is for the application's records.</summary>
 /// <remarks>A feature with records of its own derives a policy from it. Immutable.</remarks>
 internal class RecordPolicy
 {
@@ -25,18 +25,4 @@ internal class RecordPolicy
 
         return name;
     }
-
-    /// <summary>Reads one record outside of a transaction.</summary>
-    public virtual Task<StoredRecord?> ReadAsync(RedisStore store, RecordType type, string id, CancellationToken cancellationToken)
-        => store.ReadRecordAsync(type, id, cancellationToken);
-
-    /// <summary>Returns the result of a read that has seen only complete records. The read may run several times.</summary>
-    /// <exception cref="ProjectionNotReadyException">The records are still being built.</exception>
-    public virtual Task<T> ReadAsync<T>(
-        RedisStore store, RecordType type, IReadOnlyList<string> tags, Func<Task<T>> readAsync, CancellationToken cancellationToken)
-        => readAsync();
-
-    /// <summary>Makes a transaction commit only if the records of a partition are complete.</summary>
-    /// <exception cref="ProjectionNotReadyException">The records are still being built.</exception>
-    public virtual Task RequireReadyAsync(Transaction tx, RecordType type, string tag) => Task.CompletedTask;
 }

@@ -93,5 +93,5 @@ internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
         return BytesPerOperation + change.Key.Length + content;
     }
 
-    private static long Measure(RedisValue[] fields) => TransactionInput.BytesOf(fields) + (BytesPerArgument * fields.Length);
+    private static long Measure(RedisValue[] fields) => StreamFields.BytesOf(fields) + (BytesPerArgument * fields.Length);
 }

@@ -32,9 +32,9 @@ internal sealed class IndexQuery(QueryTerms terms, ILogger logger, CancellationT
     /// <summary>Returns the result of a read during which the index was complete.</summary>
     private async Task<T> RunAsync<T>(Func<Task<T>> readAsync)
     {
-        if (!_type.Policy.HasCatalog)
+        if (_type.Policy is IReadGuard guard)
         {
-            return await _type.Policy.ReadAsync(_store, _type, terms.Tags, readAsync, cancellationToken).ConfigureAwait(false);
+            return await guard.ReadAsync(_store, _type, terms.Tags, readAsync, cancellationToken).ConfigureAwait(false);
         }
 
         var catalogs = await _store.ReadCatalogsAsync(_type, terms.Tags, cancellationToken).ConfigureAwait(false);

@@ -133,8 +133,12 @@ internal sealed partial class RedisStore : IRedisStore
     {
         ThrowIfInsideFunction();
         var type = Records.Of<T>();
-        var record = await type.Policy.ReadAsync(this, type, id.Text, cancellationToken).ConfigureAwait(false);
-        return type.Read<T>(type.KeyOf(id.Text), record);
+        var reading = type.Policy is IReadGuard guard
+            ? guard.ReadAsync(this, type, [type.TagOf(id.Text)], ReadAsync, cancellationToken)
+            : ReadAsync();
+        return type.Read<T>(type.KeyOf(id.Text), await reading.ConfigureAwait(false));
+
+        Task<StoredRecord?> ReadAsync() => ReadRecordAsync(type, id.Text, cancellationToken);
     }
 
     public async Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<string> ids, CancellationToken cancellationToken = default)
@@ -150,7 +154,8 @@ internal sealed partial class RedisStore : IRedisStore
             return [];
         }
 
-        return await type.Policy.ReadAsync(this, type, tags, ReadAllAsync, cancellationToken).ConfigureAwait(false);
+        var reading = type.Policy is IReadGuard guard ? guard.ReadAsync(this, type, tags, ReadAllAsync, cancellationToken) : ReadAllAsync();
+        return await reading.ConfigureAwait(false);
 
         Task<List<T?>> ReadAllAsync() => new RecordBatches(Storage, type, cancellationToken).SelectAsync(all, ReadAsync);
 

@@ -397,7 +397,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         if (!type.IsOfLibrary)
         {
-            Input.AddChange(TransactionInput.BytesOf(fields) + InputLimits.BytesOf(timerKey));
+            Input.AddChange(StreamFields.BytesOf(fields) + InputLimits.BytesOf(timerKey));
         }
     }
 

@@ -23,7 +23,7 @@ internal sealed class TransactionIndexes(Transaction tx)
         var list = declared.GetListName(value, partitionKey, tx.Store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
         tx.Input.AddRead(type.IndexKeyOf(list, tag));
-        var preparing = type.Policy.HasCatalog ? StoreCatalogIfMissingAsync(type, tag) : type.Policy.RequireReadyAsync(tx, type, tag);
+        var preparing = type.Policy is IReadGuard guard ? guard.RequireReadyAsync(tx, type, tag) : StoreCatalogIfMissingAsync(type, tag);
         await preparing.ConfigureAwait(false);
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
         catalog.ThrowIfIncomplete(declared);

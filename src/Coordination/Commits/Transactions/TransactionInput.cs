@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Common;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -18,17 +17,6 @@ internal sealed class TransactionInput(Transaction tx)
     public string? OwnStateKey { get; set; }
 
     private bool MayPassOnStoredData => (tx.Work ?? UnitOfWork.Current) is { HandlesStoredData: true };
-
-    public static long BytesOf(RedisValue[] fields)
-    {
-        var bytes = 0L;
-        foreach (var field in fields)
-        {
-            bytes += field.Length();
-        }
-
-        return bytes;
-    }
 
     /// <summary>Returns true if the function has changed a record other than the one at <see cref="OwnStateKey"/>.</summary>
     /// <remarks>Each deferred change that writes a record must call this first. The answer then stays the same.</remarks>

@@ -25,9 +25,9 @@ internal sealed class TransactionRecords(Transaction tx)
         var key = type.KeyOf(id);
         tx.Input.AddRead(key);
         var own = FindWrite(key);
-        if (own is null)
+        if (own is null && type.Policy is IReadGuard guard)
         {
-            await type.Policy.RequireReadyAsync(tx, type, tx.Commit.Partition).ConfigureAwait(false);
+            await guard.RequireReadyAsync(tx, type, tx.Commit.Partition).ConfigureAwait(false);
         }
 
         var stored = own is null ? await ReadKeyAsync(type, key).ConfigureAwait(false) : own.Record;
@@ -187,7 +187,7 @@ internal sealed class TransactionRecords(Transaction tx)
             var fields = tx.PublishEntry(eventType, message, tx.Input.CollectHeaders());
 
             // The history stores the event a second time.
-            tx.Input.AddBytes(TransactionInput.BytesOf(fields));
+            tx.Input.AddBytes(StreamFields.BytesOf(fields));
             tx.Write(address, EncodedEvent.Encode(fields));
             if (own is not null && type.Schema.IsUnchangedByJson)
             {

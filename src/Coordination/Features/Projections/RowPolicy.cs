@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The policy for the rows of a projection. Only events change them, and they are rebuilt instead of migrated.</summary>
-internal sealed class RowPolicy : RecordPolicy
+internal sealed class RowPolicy : RecordPolicy, IReadGuard
 {
     public static RowPolicy Instance { get; } = new();
 
@@ -13,13 +13,10 @@ internal sealed class RowPolicy : RecordPolicy
     public override string NameInKeys(Type type, string name, int version)
         => $"{base.NameInKeys(type, name, version)}{RecordType.VersionMark}{version}";
 
-    public override Task<StoredRecord?> ReadAsync(RedisStore store, RecordType type, string id, CancellationToken cancellationToken)
-        => ReadAsync(store, type, [type.TagOf(id)], () => store.ReadRecordAsync(type, id, cancellationToken), cancellationToken);
-
-    public override Task<T> ReadAsync<T>(
+    public Task<T> ReadAsync<T>(
         RedisStore store, RecordType type, IReadOnlyList<string> tags, Func<Task<T>> readAsync, CancellationToken cancellationToken)
         => store.Extension<ProjectionService>().ReaderOf(type).ReadAsync(tags, readAsync, cancellationToken);
 
-    public override Task RequireReadyAsync(Transaction tx, RecordType type, string tag)
+    public Task RequireReadyAsync(Transaction tx, RecordType type, string tag)
         => tx.Store.Extension<ProjectionService>().ReaderOf(type).RequireReadyAsync(tx, tag);
 }

@@ -11,7 +11,7 @@ internal sealed class RowReader(Projection projection)
 
     private volatile BuildState? _lastReady;
 
-    /// <inheritdoc cref="RecordPolicy.ReadAsync{T}"/>
+    /// <inheritdoc cref="IReadGuard.ReadAsync"/>
     /// <remarks>No id of a build ever returns. So if one build is ready before and after the read, it was ready during the read.</remarks>
     public async Task<T> ReadAsync<T>(IReadOnlyList<string> tags, Func<Task<T>> readAsync, CancellationToken cancellationToken)
     {
@@ -31,7 +31,7 @@ internal sealed class RowReader(Projection projection)
         }
     }
 
-    /// <inheritdoc cref="RecordPolicy.RequireReadyAsync"/>
+    /// <inheritdoc cref="IReadGuard.RequireReadyAsync"/>
     public async Task RequireReadyAsync(Transaction tx, string tag)
     {
         var build = await projection.Builds.ReadAsync(tx, tag).ConfigureAwait(false);

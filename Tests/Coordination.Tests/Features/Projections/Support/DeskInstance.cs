@@ -125,7 +125,8 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => (targetMethod!.Name, args) switch
         {
             (nameof(IStorage.CommitAsync), [Commit commit]) => _instance.CommitAsync(_real, commit),
-            (nameof(IStorage.ReadAsync), [Address { Value: string key }, CancellationToken token]) => _instance.ReadAsync(_real, key, token),
+            (nameof(IStorage.ReadAsync), [Address { Value: string key }, CancellationToken token])
+                => _instance.ReadAsync(_real, key, token),
             _ => targetMethod.Invoke(_real, args),
         };
     }
