@@ -111,10 +111,11 @@ end
 
 function operations.release(lease, queue, _, holder, timeout)
   local owner = owner_of(holder)
+  local is_holder = owner_of(redis.call('MGET', lease)[1]) == owner
+  if is_holder then redis.call('DEL', lease) end
+  if is_holder and not first_of(queue) then return 0 end
   redis.call('ZREM', queue, owner, '*' .. owner)
-  if owner_of(redis.call('MGET', lease)[1]) ~= owner then return 0 end
-  redis.call('DEL', lease)
-  return hand_to_first(lease, queue, timeout)
+  return is_holder and hand_to_first(lease, queue, timeout) or 0
 end
 
 function operations.reassign(lease, queue, _, _, timeout)
