@@ -34,7 +34,9 @@ if (suite is null)
         + $"suites: {string.Join(", ", suites.Select(s => s.Name))}");
     return 2;
 }
-var disks = suite.Disks.Where(disk => disk.Name == (Option("--disk") ?? disk.Name)).ToList();
+var quick = args.Contains("--quick");
+var diskName = Option("--disk") ?? (quick ? suite.Disks[0].Name : null);
+var disks = suite.Disks.Where(disk => disk.Name == (diskName ?? disk.Name)).ToList();
 if (disks.Count == 0)
 {
     Console.Error.WriteLine($"For this suite, --disk must be one of: {string.Join(", ", suite.Disks.Select(disk => disk.Name))}.");
@@ -50,7 +52,6 @@ if (selection != Selection.All && args.Contains("--report"))
     Console.Error.WriteLine("A report needs the whole suite. Omit --only or --report.");
     return 2;
 }
-var quick = args.Contains("--quick");
 OrderedDictionary<Disk, SuiteResult> results = [];
 foreach (var disk in disks)
 {

@@ -10,7 +10,8 @@ namespace AspireRedis.Benchmarks.Locks;
 /// </summary>
 internal static class UncontendedLeases
 {
-    private const int Turns = 15;
+    // A longer round also has more turns.
+    private const int TurnsPerSecond = 8;
 
     private static readonly RedisScript s_sell = RedisScript.Load<LockClient>("sell");
 
@@ -131,7 +132,7 @@ internal static class UncontendedLeases
     {
         var ratios = new List<double>();
         await Round.MediansAsync(concurrency, Round.WarmUp, bare, action);
-        for (var turn = 0; turn < Turns; turn++)
+        for (var turn = 0; turn < TurnsPerSecond * round.TotalSeconds; turn++)
         {
             var times = await Round.MediansAsync(concurrency, round / 3, bare, action);
             ratios.Add(times[1] / times[0]);

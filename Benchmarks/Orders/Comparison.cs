@@ -5,12 +5,6 @@ internal sealed class Comparison
 {
     private const int ManyCustomers = 16;
 
-    // A shop needs about half a minute of load until .NET has optimized its code.
-    private static readonly TimeSpan s_warmUp = TimeSpan.FromSeconds(30);
-
-    // The last batches of a shop take up to 1.4 s, and must stay under 5% of a round.
-    private static readonly TimeSpan s_throughputRound = TimeSpan.FromSeconds(30);
-
     // The last batches do not affect latency, so these rounds can be short.
     private static readonly TimeSpan s_latencyRound = TimeSpan.FromSeconds(3);
 
@@ -19,10 +13,10 @@ internal sealed class Comparison
     /// <summary>Gets the largest share of a round that its last batches took, in percent.</summary>
     public double MaxLastBatchesPercent => _rounds.Max(entry => entry.Round.LastBatchesPercent);
 
-    public static Task WarmUpAsync(params IShop[] shops) => RunAsync("warm-up", turns: 1, ManyCustomers, s_warmUp, shops);
+    public static Task WarmUpAsync(TimeSpan length, params IShop[] shops) => RunAsync("warm-up", turns: 1, ManyCustomers, length, shops);
 
-    public static Task<Comparison> MeasureThroughputAsync(int turns, params IShop[] shops)
-        => RunAsync($"{ManyCustomers} customers", turns, ManyCustomers, s_throughputRound, shops);
+    public static Task<Comparison> MeasureThroughputAsync(int turns, TimeSpan length, params IShop[] shops)
+        => RunAsync($"{ManyCustomers} customers", turns, ManyCustomers, length, shops);
 
     public static Task<Comparison> MeasureLatencyAsync(int turns, params IShop[] shops)
         => RunAsync("1 customer", turns, customers: 1, s_latencyRound, shops);

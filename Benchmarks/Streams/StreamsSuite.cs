@@ -19,17 +19,18 @@ internal sealed class StreamsSuite : ISuite
         await using var redis = await LocalRedis.StartAsync(topology);
         var window = TimeSpan.FromSeconds(quick ? 4 : 15);
         var backlog = quick ? 100_000 : 1_000_000;
-        var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: quick ? 5 : 3);
+        var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: 3);
         var ordered = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: 3, orderingKeys: backlog);
+        var committing = await CommittingDrain.RunAsync(topology.ConnectionString, backlog / 20, rounds: 3);
         var delivery = await StreamDelivery.RunAsync(this, topology.ConnectionString, window, rounds: quick ? 3 : 5);
         var peer = await BullMq.RunAsync(topology.Primary.Port, jobs: quick ? 20_000 : 100_000, window);
-        var memory = await StreamMemory.RunAsync(this, topology.ConnectionString, quick ? TimeSpan.FromMinutes(1)
-            : TimeSpan.FromMinutes(10));
+        var memory = await StreamMemory.RunAsync(this, topology.ConnectionString, TimeSpan.FromSeconds(quick ? 20 : 600));
         List<Measurement> measurements =
         [
             new("stream.drain.ratio", drain.Ratio, "1"),
             new("stream.ordered.drain.ratio", ordered.Ratio, "1"),
             new("stream.drain.rate", drain.Ours, "1/s"),
+            new("stream.committing.drain.rate", committing, "1/s"),
             new("bare.drain.rate", drain.Bare, "1/s"),
             new("stream.delivery.p50.ratio", delivery.Ratio, "1"),
             new("stream.delivery.p50.ms", Statistics.Median(delivery.Ours), "ms"),
