@@ -245,7 +245,7 @@ internal sealed class Consumer
                 _firstPartition = number + 1;
             }
 
-            partition.ExchangeIfDue(workers, _worker.RunLength, stopped);
+            partition.ExchangeIfDue(workers, _worker.RunLength(partition.HasBacklog), stopped);
         }
     }
 

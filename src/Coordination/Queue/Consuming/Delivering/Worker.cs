@@ -16,15 +16,32 @@ internal sealed class Worker(GroupContext group, Action wake)
     // A run should take much longer than a call to the queue, but not hold events back noticeably.
     private static readonly TimeSpan s_runTime = EventRun.MaxAge / 5;
 
+    // A backlog has enough events for all workers, so longer runs leave none of them idle.
+    private static readonly TimeSpan s_backlogRunTime = EventRun.MaxAge / 2;
+
     private readonly HandlerTelemetry _telemetry = new(group);
     private readonly string _timeoutMessage = $"The handler has exceeded the HandlerTimeout of {group.Options.HandlerTimeout}.";
     private volatile int _measuredLength = 1;
+    private volatile int _backlogLength = 1;
     private EventRun? _lastTry;
 
-    /// <summary>Gets the number of events that the next run should have.</summary>
-    public int RunLength => group.Routes.HasBatches ? group.Options.BatchSize : _measuredLength;
+    /// <summary>Returns the number of events that the next run should have.</summary>
+    public int RunLength(bool hasBacklog)
+    {
+        if (group.Routes.HasBatches)
+        {
+            return group.Options.BatchSize;
+        }
 
-    public void ExpectSlowHandlers() => _measuredLength = 1;
+        // One tenant's backlog must not delay the turns of the others.
+        return hasBacklog && !group.Routes.HasFairnessKey ? _backlogLength : _measuredLength;
+    }
+
+    public void ExpectSlowHandlers()
+    {
+        _measuredLength = 1;
+        _backlogLength = 1;
+    }
 
     public async Task RunAsync(EventRun run, IReadOnlyList<UnreadableEvents> unreadable)
     {
@@ -47,10 +64,13 @@ internal sealed class Worker(GroupContext group, Action wake)
 
         if (calls > 0 && !group.Options.HasRateLimit)
         {
-            var fitting = calls * (s_runTime / Stopwatch.GetElapsedTime(started));
-            _measuredLength = (int)Math.Clamp(fitting, 1, Math.Min(2 * _measuredLength, group.Options.BatchSize));
+            var elapsed = Stopwatch.GetElapsedTime(started);
+            _measuredLength = NextLength(_measuredLength, calls * (s_runTime / elapsed));
+            _backlogLength = NextLength(_backlogLength, calls * (s_backlogRunTime / elapsed));
         }
     }
+
+    private int NextLength(int length, double fitting) => (int)Math.Clamp(fitting, 1, Math.Min(2 * length, group.Options.BatchSize));
 
     private async ValueTask DeliverAsync(EventRun run, int index, IReadOnlyList<UnreadableEvents> unreadable)
     {
