@@ -18,10 +18,10 @@ internal sealed class StreamsSuite : ISuite
         var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         var window = TimeSpan.FromSeconds(quick ? 4 : 15);
-        var backlog = quick ? 100_000 : 1_000_000;
+        var backlog = quick ? 50_000 : 1_000_000;
         var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: 3);
         var ordered = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: 3, orderingKeys: backlog);
-        var committing = await CommittingDrain.RunAsync(topology.ConnectionString, backlog / 20, rounds: 3);
+        var committing = await CommittingDrain.RunAsync(topology.ConnectionString, quick ? 5000 : 20_000, rounds: 3);
         var delivery = await StreamDelivery.RunAsync(this, topology.ConnectionString, window, rounds: quick ? 3 : 5);
         var peer = await BullMq.RunAsync(topology.Primary.Port, jobs: quick ? 20_000 : 100_000, window);
         var memory = await StreamMemory.RunAsync(this, topology.ConnectionString, TimeSpan.FromSeconds(quick ? 20 : 600));

@@ -17,7 +17,7 @@ internal static class TwinShop
     public static void Configure(string role, IServiceCollection services, IConfiguration settings)
     {
         var redis = services.AddRedisCoordinationCore()
-            .Configure(options => options.ApplicationName = "SqlShop")
+            .Configure(options => options.ApplicationName = role)
             .Configure(options => options.Durability = Durability.Replica)
             .Record<Reservation>(record => record.Index(Held))
             .Record<OrderRow>(record => record.Index(s_ofCustomer));
