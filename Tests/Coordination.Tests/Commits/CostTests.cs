@@ -16,7 +16,7 @@ public sealed class CostTests(ITestOutputHelper output)
         ["delivery.c1.allocated"] = 102_000,
         ["delivery.c1.commands"] = 76,
         ["lock.c1.allocated"] = 14_000,
-        ["lock.c1.commands"] = 15.5,
+        ["lock.c1.commands"] = 14.5,
     };
 
     [Fact]
