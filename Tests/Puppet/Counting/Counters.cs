@@ -17,6 +17,9 @@ public sealed class Counters(IHost host) : IAsyncDisposable
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
+
+        // Some runs measure what is lost on servers without fsync.
+        builder.Services.Configure<ServerHealthOptions>(health => health.RequireAppendOnlyFile = false);
         builder.Services.AddRedisCoordinationCore()
             .Configure(options => options.ApplicationName = "Puppet")
             .Configure(options => options.Durability = durability)
