@@ -23,8 +23,9 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     public void Access_table_in_the_docs_lists_every_endpoint_of_every_service()
     {
         var actual = EndpointTable.Sort(shop.Names.SelectMany(s => shop.EndpointsOf(s).Select(e => EndpointTable.RowOf(s, e))));
-        Assert.True(actual.Count > 30 && actual.SequenceEqual(EndpointTable.Documented),
-            $"docs/reference/endpoints.md must contain this table:\n{EndpointTable.TextOf(actual)}");
+
+        Assert.InRange(actual.Count, 31, int.MaxValue);
+        Assert.Equal(actual, EndpointTable.Documented);
     }
 
     [Theory]

@@ -18,18 +18,10 @@ internal static partial class EndpointTable
     private const string AllServices = "all";
     private static readonly string[] s_services = ["Inventory.Api", "Notifications.Worker", "Orders.Api"];
 
-    public static IReadOnlyList<Row> Documented { get; } =
-        Sort(RowPattern().Matches(File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/endpoints.md")))
-            .SelectMany(m => (m.Groups[3].Value == AllServices ? s_services : m.Groups[3].Value.Split(", "))
-                .Select(service => new Row(service, m.Groups[1].Value, m.Groups[2].Value, m.Groups[4].Value))));
+    public static IReadOnlyList<Row> Documented { get; } = Sort(ReadRows());
 
     public static IReadOnlyList<Row> Sort(IEnumerable<Row> rows)
         => [.. rows.OrderBy(r => $"{r.Route} {r.Method} {r.Service}", StringComparer.Ordinal)];
-
-    /// <summary>Returns the expected table as text.</summary>
-    public static string TextOf(IEnumerable<Row> rows)
-        => string.Join('\n', rows.GroupBy(r => (r.Method, r.Route, r.Who), r => r.Service).Select(r
-            => $"| `{r.Key.Method} {r.Key.Route}` | {(r.Count() == s_services.Length ? AllServices : string.Join(", ", r))} | {r.Key.Who} |"));
 
     /// <summary>Returns the table row that describes an endpoint.</summary>
     public static Row RowOf(string service, RouteEndpoint endpoint)
@@ -45,8 +37,29 @@ internal static partial class EndpointTable
                     var other => other,
                 });
 
-    [GeneratedRegex(@"^\| `([A-Z]+) (/[^`]*)` \| ([A-Za-z., ]+) \| ([a-z, ]+) \|\r?$", RegexOptions.Multiline)]
-    private static partial Regex RowPattern();
+    private static IEnumerable<Row> ReadRows()
+    {
+        var page = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/endpoints.md"));
+        foreach (Match line in LinePattern().Matches(page))
+        {
+            var who = line.Groups["who"].Value;
+            var listed = line.Groups["services"].Value;
+            var services = listed == AllServices ? s_services : listed.Split(", ");
+            foreach (Match endpoint in EndpointPattern().Matches(line.Value))
+            {
+                foreach (var service in services)
+                {
+                    yield return new Row(service, endpoint.Groups["method"].Value, endpoint.Groups["route"].Value, who);
+                }
+            }
+        }
+    }
+
+    [GeneratedRegex(@"^\| (?<services>[A-Za-z., ]+) \| (?<who>[a-z, ]+) \| `.*$", RegexOptions.Multiline)]
+    private static partial Regex LinePattern();
+
+    [GeneratedRegex("`(?<method>[A-Z]+) (?<route>/[^`]*)`")]
+    private static partial Regex EndpointPattern();
 
     public sealed record Row(string Service, string Method, string Route, string Who);
 }
