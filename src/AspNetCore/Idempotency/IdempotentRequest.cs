@@ -189,7 +189,8 @@ internal sealed class IdempotentRequest(
 
         var prefix = StoredRequest.PrefixOf(application, partition);
         var request = new StoredRequest(id, fingerprint, hostName);
-        var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, options, _durability, root.Clock);
+        var owner = new ClaimOwner(root.Backend.Region.Name);
+        var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, owner, options, _durability, root.Clock);
         await using var release = claim.ConfigureAwait(false);
         _claim = claim;
         if (await claim.TakeAsync(context.RequestAborted).ConfigureAwait(false) is { } earlier)

@@ -12,6 +12,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="store">The store.</param>
 /// <param name="key">The Redis key of the <see cref="StoredRequest"/>.</param>
 /// <param name="request">This request.</param>
+/// <param name="owner">This attempt.</param>
 /// <param name="options">The endpoint's options.</param>
 /// <param name="requested">The durability that the request asks for; null if it asks for none.</param>
 /// <param name="clock">The clock.</param>
@@ -19,6 +20,7 @@ internal sealed class KeyClaim(
     RedisStore store,
     string key,
     StoredRequest request,
+    ClaimOwner owner,
     IdempotencyOptions options,
     Durability? requested,
     TimeProvider clock) : IAsyncDisposable
@@ -32,7 +34,6 @@ internal sealed class KeyClaim(
     private static readonly RedisTransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
 
     private readonly string _claimKey = $"{key}:claim";
-    private readonly byte[] _attempt = Guid.NewGuid().ToByteArray();
     private StoredRequest _request = request;
     private Change.Write[] _claimWrites = [];
     private Task _renewal = Task.CompletedTask;
@@ -190,13 +191,13 @@ internal sealed class KeyClaim(
 
             var stored = await ReadAsync(tx).ConfigureAwait(false);
             var claim = await tx.ReadAsync(_claimKey).ConfigureAwait(false);
-            _mayBeHeld = claim is null && stored?.Response is null && !IsOtherRequest(stored);
+            _mayBeHeld = !owner.MustWaitFor(claim) && stored?.Response is null && !IsOtherRequest(stored);
             if (_mayBeHeld)
             {
                 IsFirstAttempt = stored is null;
                 _request = stored ?? _request;
                 tx.Write(key, _request.ToJson(), options.RetentionPeriod);
-                tx.Write(_claimKey, _attempt, s_timeToLive);
+                tx.Write(_claimKey, owner.Value, s_timeToLive);
                 _claimWrites = [.. tx.Commit.Writes.Values];
             }
 
@@ -215,7 +216,7 @@ internal sealed class KeyClaim(
     {
         tx.Use(key);
         var claim = await tx.ReadAsync(_claimKey).ConfigureAwait(false);
-        return claim?.Span.SequenceEqual(_attempt) == true;
+        return claim?.Span.SequenceEqual(owner.Value) == true;
     }
 
     /// <summary>Stores a request that has ended in SQL. It replaces the claim, which may be that of a request with other content.</summary>

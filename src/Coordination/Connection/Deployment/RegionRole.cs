@@ -6,6 +6,9 @@ namespace AspireRedis.Coordination;
 /// </param>
 internal sealed class RegionRole(RedisDeployment? deployment)
 {
+    /// <summary>Gets the name of the region, or null if the deployment has no regions.</summary>
+    public string? Name => deployment?.Guard?.Region;
+
     /// <inheritdoc cref="RedisDeployment.IsStandby"/>
     public bool IsStandby => deployment is { IsStandby: true };
 
