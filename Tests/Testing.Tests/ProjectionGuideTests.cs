@@ -53,12 +53,10 @@ public sealed class ProjectionGuideTests : TestHosts
         var store = Store;
         List<Line> lines = [new("sofa", 900), new("lamp", 40), new("lamp", 60)];
 
-        #region erasure
         await store.WriteAsync(tx => tx.Set("c7", new Customer("Ann", "1 Long Road")));
         await store.TransactAsync(tx => tx.AppendAsync<Order>("o1", new OrderPlaced(CustomerId: "c7", "2027-01", lines)));
 
         await store.WriteAsync(tx => tx.Delete<Customer>("c7"));   // The order and its figures stay.
-        #endregion
         await RebuildAsync<ProductRevenue>();
 
         Assert.Null(await store.GetAsync<Customer>("c7"));

@@ -4,7 +4,6 @@ using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
-#region scan
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class GroupAttribute(string name) : Attribute
 {
@@ -31,4 +30,3 @@ internal static class HandlerScan
     private static bool IsHandler(Type contract)
         => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IIntegrationEventHandler<>);
 }
-#endregion

@@ -3,7 +3,6 @@ using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
-#region behavior
 internal abstract class TransactionBehavior<TRequest, TResponse>(DbContext db) : IPipelineBehavior<TRequest, TResponse>
     where TRequest : notnull
 {
@@ -24,4 +23,3 @@ internal abstract class TransactionBehavior<TRequest, TResponse>(DbContext db) :
         return response;
     }
 }
-#endregion

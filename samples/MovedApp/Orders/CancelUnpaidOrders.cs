@@ -3,7 +3,6 @@ using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
-#region job
 internal sealed class CancelUnpaidOrders(OrdersDb db) : IRecurringJob
 {
     public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
@@ -20,4 +19,3 @@ internal sealed class CancelUnpaidOrders(OrdersDb db) : IRecurringJob
             }
         }, cancellationToken);
 }
-#endregion

@@ -19,14 +19,12 @@ internal static class OrdersModule
         redis.Services.AddScoped<IEventBus<OrdersDb>, OutboxEventBus<OrdersDb>>();
         #endregion
 
-        #region all-events
         var subscribe = typeof(Subscriptions).GetMethod(nameof(Subscriptions.AddSubscription))!;
         var types = typeof(OrderPlaced).Assembly.GetTypes();
         foreach (var type in types.Where(type => type.IsSubclassOf(typeof(IntegrationEvent)) && !type.IsAbstract))
         {
             subscribe.MakeGenericMethod(typeof(OrdersDb), type, typeof(AuditLog)).Invoke(null, [redis, "audit", null]);
         }
-        #endregion
 
         #region schedule
         redis.AddRecurringJob<CancelUnpaidOrders>("cancel-unpaid-orders", "* * * * *");

@@ -1,6 +1,5 @@
 namespace MovedApp;
 
-#region caller
 internal sealed record Caller(string Tenant, string? User)
 {
     private static readonly AsyncLocal<Caller?> s_current = new();
@@ -13,4 +12,3 @@ internal sealed record Caller(string Tenant, string? User)
 
     public static Caller Required => Current ?? throw new InvalidOperationException("This code needs a tenant.");
 }
-#endregion

@@ -38,7 +38,6 @@ internal static class RemoteStep
     public static void AddToWarehouse(RedisCoordinationBuilder redis) => redis.AddHandler<StockCommand, Warehouse>("warehouse");
 }
 
-#region remote-step
 internal sealed class RequestStock : ITransactionalStep<Shipment>, IUndo<Shipment>
 {
     public Task<Next<Shipment>> RunAsync(Shipment shipment, IRedisTransaction tx, StepContext context)
@@ -71,4 +70,3 @@ internal sealed class Warehouse : ITransactionalHandler<StockCommand>
         return Task.CompletedTask;
     }
 }
-#endregion

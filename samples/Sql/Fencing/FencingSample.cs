@@ -75,7 +75,6 @@ internal sealed class Deliveries(ILeaseProvider leases, IDbContextFactory<Shop> 
     }
 }
 
-#region fenced-item
 internal sealed class Item
 {
     [Key]
@@ -86,7 +85,6 @@ internal sealed class Item
     [ConcurrencyCheck]
     public long Fence { get; init; }
 }
-#endregion
 
 internal sealed class Shop(DbContextOptions<Shop> options) : DbContext(options)
 {
