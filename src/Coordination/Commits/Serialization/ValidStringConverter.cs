@@ -8,6 +8,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Refuses half of a surrogate pair, which the serializer would silently replace with U+FFFD.</summary>
 internal sealed class ValidStringConverter : JsonConverter<string>
 {
+    private const int SegmentLength = 16 * 1024;
+
     private static readonly UTF8Encoding s_strict
         = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
@@ -23,7 +25,21 @@ internal sealed class ValidStringConverter : JsonConverter<string>
     public override void Write(Utf8JsonWriter writer, string value, JsonSerializerOptions options)
     {
         ThrowIfInvalid(value);
-        writer.WriteStringValue(value);
+        if (value.Length <= SegmentLength)
+        {
+            writer.WriteStringValue(value);
+            return;
+        }
+
+        // The writer reserves three bytes for each character. For a whole text of 3 MB, each thread would keep 16 MB in its array pool.
+        var rest = value.AsSpan();
+        while (rest.Length > SegmentLength)
+        {
+            writer.WriteStringValueSegment(rest[..SegmentLength], isFinalSegment: false);
+            rest = rest[SegmentLength..];
+        }
+
+        writer.WriteStringValueSegment(rest, isFinalSegment: true);
     }
 
     public override void WriteAsPropertyName(Utf8JsonWriter writer, string value, JsonSerializerOptions options)
