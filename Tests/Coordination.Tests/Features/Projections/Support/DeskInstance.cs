@@ -39,7 +39,14 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
     {
         Host = await TestHost.StartAsync(connectionString, redis =>
         {
+            redis.Configure(options => options.ApplicationName = "HelpDesk");
             redis.AddSources().AddFigures(version).AddTicketRows().Services.AddSingleton(clock);
+            if (version == 2)
+            {
+                // The simulation expects that a build lacks the deleted histories. The rollback to version 1 must need no such consent.
+                redis.Removed("team-figures@v1");
+            }
+
             redis.Services.Decorate<IStorage>(real =>
             {
                 var proxy = DispatchProxy.Create<IStorage, Storage>();
