@@ -83,20 +83,22 @@ internal sealed class PageHost : IAsyncDisposable
             => (await host.Get<IConsumerGroups>().ListAsync()).Count(status => status.Group is "mailers" or "payments" or "sales");
     }
 
-    /// <summary>Starts a service that has only the page.</summary>
+    /// <summary>Starts a service that has only the page. Under the name of the others, it would remember their streams.</summary>
     public static Task<PageHost> StartWithoutWorkAsync(string connectionString)
-        => StartAsync(connectionString, "Production", map: null, declare: (_, _) => { });
+        => StartAsync(connectionString, "Production", map: null, declare: (_, _) => { }, service: "Operations");
 
     private static async Task<PageHost> StartAsync(
         string? connectionString,
         string environment,
         Action<WebApplication>? map,
-        Action<RedisCoordinationBuilder, IServiceCollection> declare)
+        Action<RedisCoordinationBuilder, IServiceCollection> declare,
+        string service = "Orders.Api")
     {
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
         var builder = TestHost.CreateWebBuilder(connectionString ?? servers!.ConnectionString, environment);
         // The output folder has the appsettings.json of the AppHost, whose host filter would reject these requests first.
         builder.Configuration["AllowedHosts"] = "*";
+        builder.Configuration["Redis:ApplicationName"] = service;
         builder.Configuration["Operations:TraceUrl"] = "https://traces.example/detail/";
         var audit = new LogLines();
         builder.Logging.AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
@@ -104,7 +106,7 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
-        declare(builder.AddRedisCoordination().NamedAfterHost(), builder.Services);
+        declare(builder.AddRedisCoordination(), builder.Services);
         var host = new PageHost(builder.Build(), servers);
         host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
