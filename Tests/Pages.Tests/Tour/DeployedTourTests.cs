@@ -42,7 +42,8 @@ public sealed class DeployedTourTests(Chromium chromium) : IClassFixture<Chromiu
         var warnings = log.Split('\n').Where(line => line.Contains("warn:", StringComparison.Ordinal) || line.Contains("fail:", StringComparison.Ordinal));
         var refusals = RunningShop.FindRefusals(await shop.RunAsync("cli --json acl log 128"));
         List<string> problems = [.. visitor.Problems, .. warnings, .. refusals];
-        Assert.True(problems.Count == 0, $"{string.Join('\n', problems)}\n{log}");
+        var timeline = await shop.RunAsync("docker compose logs --timestamps");
+        Assert.True(problems.Count == 0, $"{string.Join('\n', problems)}\n{timeline}");
     }
 
     private async Task TourTemplateAsync(string folder)
