@@ -19,7 +19,7 @@ internal static class StreamWorkerCommand
 
         return PuppetHost.RunAsync(arguments[1], redis =>
         {
-            // Several tests use one server. With one name, each worker would be a release that drops the group of another.
+            // Several tests use one server. If their workers shared a name, the release check would refuse all but the first.
             redis.Configure(options => options.ApplicationName = $"{kind}-{stream}");
             redis.ConfigureEvent<WorkItem>(events => events.Stream = stream).Services.AddSingleton(crash)
                 .AddScoped(services => new MailHandler(services.GetRequiredService<RedisDeployment>(), folder, crash));

@@ -43,7 +43,7 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
             redis.AddSources().AddFigures(version).AddTicketRows().Services.AddSingleton(clock);
             if (version == 2)
             {
-                // The simulation expects that a build lacks the deleted histories. The rollback to version 1 must need no such consent.
+                // Accepts that the sums of version 2 omit deleted histories. A rollback to version 1 must start without this call.
                 redis.Removed("team-figures@v1");
             }
 
