@@ -172,8 +172,11 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var host = await StartAsync($"{servers.ConnectionString},user=page,password=secret");
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
+        await Expect(tab.Finding("unreadable:job:payroll")).ToContainTextAsync("The Redis user page lacks a permission");
+
+        // A new service has a notice until it has searched for earlier work. Playwright does not wait if a locator is ambiguous.
+        await Expect(tab.Page.Locator(".findings li")).ToHaveCountAsync(1);
         await Expect(tab.Page.Locator(".findings li")).ToHaveAttributeAsync("data-key", "unreadable:job:payroll");
-        await Expect(tab.Finding("unreadable")).ToContainTextAsync("The Redis user page lacks a permission");
         await tab.Link("Jobs").ClickAsync();
 
         await Expect(tab.Page.Locator("table")).ToContainTextAsync("reports/leap-day");
