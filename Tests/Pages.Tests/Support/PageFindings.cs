@@ -1,5 +1,4 @@
 using System.Text.Json;
-using AspireRedis.Coordination;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Pages.Tests.Support;
@@ -19,7 +18,7 @@ internal static class PageFindings
     /// <summary>Returns all findings, after the service has reported its own.</summary>
     public static async Task<List<JsonElement>> ReadFindingsAsync(this PageHost host, string user = "vic")
     {
-        await host.Get<InstanceReporter>().ReportAsync(default);
+        await PageHost.ReportAfterSearchAsync(host.Get<IServiceProvider>());
         var overview = await host.QueryAsync("overview", user);
         var others = await host.QueryAsync("findings", user);
         JsonElement[] all = [.. overview.GetProperty("findings").EnumerateArray(), .. others.GetProperty("items").EnumerateArray()];

@@ -151,8 +151,15 @@ internal sealed class PageHost : IAsyncDisposable
         var builder = TestHost.CreateBuilder(ConnectionString, name);
         declare(builder.AddRedisCoordination().NamedAfterHost());
         var service = await TestHost.BuildAndStartAsync(builder);
-        await service.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);
+        await ReportAfterSearchAsync(service.Services);
         return service;
+    }
+
+    /// <summary>Stores the report of a service after its search for earlier work, which is a finding while it runs.</summary>
+    public static async Task ReportAfterSearchAsync(IServiceProvider services)
+    {
+        await services.GetRequiredService<DeploymentRoot>().GroupWatcher.FirstCheck.WaitAsync(Eventually.DefaultBound);
+        await services.GetRequiredService<InstanceReporter>().ReportAsync(default);
     }
 
     public T Get<T>()
