@@ -155,7 +155,7 @@ internal sealed class PageHost : IAsyncDisposable
         return service;
     }
 
-    /// <summary>Stores the report of a service after its search for earlier work, which is a finding while it runs.</summary>
+    /// <summary>Waits until a service has looked for the work of earlier releases, and then stores its report.</summary>
     public static async Task ReportAfterSearchAsync(IServiceProvider services)
     {
         await services.GetRequiredService<DeploymentRoot>().GroupWatcher.FirstCheck.WaitAsync(Eventually.DefaultBound);
