@@ -10,7 +10,15 @@ namespace AspireRedis.Upgrade.Tests;
 public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHelper output) : IClassFixture<PostgresFixture>
 {
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Program_of_format_3_opens_its_data_after_the_upgrade_steps_beside_its_release_and_after_a_rollback()
+    public async Task Program_of_format_4_opens_its_data_after_the_upgrade_steps_beside_its_release_and_after_a_rollback()
+    {
+        var old = await StoredFormat.Four.BuildServiceAsync();
+
+        await AssertAllPassAsync(StartUpgrades(StoredFormat.Four, old, current: BuiltProject.Path("Tests/UpgradeService")));
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Program_of_format_3_opens_its_data_after_the_upgrade_steps_with_the_packed_packages()
     {
         using var upgraded = new UpgradedService();
         var builds = await Task.WhenAll(StoredFormat.Three.BuildServiceAsync(), upgraded.BuildAsync());

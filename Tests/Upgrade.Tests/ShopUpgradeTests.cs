@@ -44,6 +44,9 @@ public sealed class ShopUpgradeTests : IAsyncLifetime
     [Fact]
     public Task Shop_of_format_3_keeps_its_orders_stock_and_sales() => UpgradeAsync(StoredFormat.Three);
 
+    [Fact]
+    public Task Shop_of_format_4_keeps_its_orders_stock_and_sales() => UpgradeAsync(StoredFormat.Four);
+
     private static async Task<List<RedisUser>> ReadUsersAsync(string checkout)
     {
         var lines = await File.ReadAllLinesAsync(Path.Combine(checkout, "deploy", "compose", "redis", "servers.acl"));

@@ -18,7 +18,7 @@ public sealed class PackedPackages : IAsyncLifetime
     private readonly TemporaryDirectory _directory = new();
 
     /// <summary>Gets the version of all packages.</summary>
-    public string Version { get; } = $"0.4.0-test.{DateTime.UtcNow.Ticks.ToString(CultureInfo.InvariantCulture)}";
+    public string Version { get; } = $"0.5.0-test.{DateTime.UtcNow.Ticks.ToString(CultureInfo.InvariantCulture)}";
 
     /// <summary>Gets the folder that contains the packages.</summary>
     public string Feed => Path.Combine(_directory.Path, "feed");

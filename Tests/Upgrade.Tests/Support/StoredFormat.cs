@@ -13,31 +13,36 @@ public sealed record StoredFormat(int Number, string Commit)
 
     public static StoredFormat Three { get; } = new(3, "510c8de8");
 
+    public static StoredFormat Four { get; } = new(4, "8d99a342");
+
     /// <summary>Gets the format of the only version whose instances may run beside those of this checkout.</summary>
-    public static StoredFormat Previous => Three;
+    public static StoredFormat Previous => Four;
 
     /// <summary>Gets the folder with the sources of the commit. It stays, so that the next run compiles only what has changed.</summary>
     public string Checkout => Path.Combine(Repository.Root, "artifacts", "formats", Commit);
 
-    /// <summary>Copies <c>Tests/UpgradeService</c> as its author would have written it before there was <c>[RedisName]</c>.</summary>
-    public static Task CopyServiceWithoutNamesAsync(string target) => Shell.RunAsync(
-        """
-        rm -rf "$2"/*/*.cs "$2"/*.cs
-        mkdir -p "$2"
-        tar -C "$1" --exclude=bin --exclude=obj -cf - . | tar -C "$2" -xf -
-        for file in "$2"/*/*.cs; do
-            grep -v '^ *\[RedisName(' "$file" >"$file.new"
-            mv "$file.new" "$file"
-        done
-        """,
-        Path.Combine(Repository.Root, Service),
-        target);
+    /// <summary>Copies <c>Tests/UpgradeService</c>. Before format 4, there was no <c>[RedisName]</c>, so the copy has none.</summary>
+    public async Task CopyServiceAsync(string target)
+    {
+        await Shell.RunAsync(
+            """
+            rm -rf "$2"/*/*.cs "$2"/*.cs
+            mkdir -p "$2"
+            tar -C "$1" --exclude=bin --exclude=obj -cf - . | tar -C "$2" -xmf -
+            """,
+            Path.Combine(Repository.Root, Service),
+            target);
+        if (Number < Four.Number)
+        {
+            await Shell.RunAsync("""for file in "$1"/*/*.cs; do grep -v '^ *\[RedisName(' "$file" >"$file.new"; mv "$file.new" "$file"; done""", target);
+        }
+    }
 
     /// <summary>Builds <c>Tests/UpgradeService</c> of this repository with the library of the commit, and returns its DLL.</summary>
     public async Task<string> BuildServiceAsync()
     {
         await ExtractAsync();
-        await CopyServiceWithoutNamesAsync(Path.Combine(Checkout, Service));
+        await CopyServiceAsync(Path.Combine(Checkout, Service));
         await BuildAsync(Service);
         return BuiltProject.Path(Service, checkout: Checkout);
     }

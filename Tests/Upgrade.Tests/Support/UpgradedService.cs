@@ -22,7 +22,7 @@ internal sealed class UpgradedService : IDisposable
     /// <summary>Takes the steps, and returns the DLL.</summary>
     public async Task<string> BuildAsync()
     {
-        await StoredFormat.CopyServiceWithoutNamesAsync(Project);
+        await StoredFormat.Three.CopyServiceAsync(Project);
         await PackAsync();
         await ReferencePackagesAsync();
 

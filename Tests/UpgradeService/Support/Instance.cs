@@ -16,6 +16,8 @@ internal static class Instance
     public const string Release = "format-2";
 #elif FORMAT_3
     public const string Release = "format-3";
+#elif FORMAT_4
+    public const string Release = "format-4";
 #else
     public const string Release = Checkout;
 #endif
