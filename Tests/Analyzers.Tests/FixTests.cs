@@ -27,6 +27,23 @@ public sealed class FixTests
         Assert.Empty(await solution.WarningsAsync());
     }
 
+    [Theory]
+    [InlineData("nameof(Seat)", "\"Seat\"")]
+    [InlineData("name: nameof(Seat) + \"-v2\"", "name: \"Seat-v2\"")]
+    [InlineData("$\"hall-{nameof(Seat)}\"", "\"hall-Seat\"")]
+    public async Task Name_with_nameof_is_reported_and_becomes_its_current_text(string before, string after)
+    {
+        const string Others = "\n[Obsolete(nameof(Row))]\nrecord Row;\nclass Hall(IRedisTransaction tx) { void Run() => tx.Delete<Box>(null); }\n";
+        using var solution = new TestSolution().Add("App", $"{Using}\n[RedisName({before})]\nrecord Seat;{Others}record Box;");
+        var warnings = await solution.WarningsAsync();
+
+        await solution.FixAsync();
+
+        Assert.Contains(warnings, warning => warning.StartsWith("'Seat' has a name in Redis that a rename", StringComparison.Ordinal));
+        Assert.Equal($"{Using}\n[RedisName({after})]\nrecord Seat;{Others}[RedisName(\"box\")]\nrecord Box;", await solution.TextAsync("App"));
+        Assert.Empty(await solution.WarningsAsync());
+    }
+
     [Fact]
     public async Task Private_nested_class_gets_its_own_name_without_that_of_the_outer_class()
     {

@@ -50,7 +50,7 @@ public sealed class HierarchyTests
         await solution.FixAsync();
 
         Assert.Equal("Sold=sold", await solution.NamesAsync());
-        Assert.Contains("with InferClosedTypePolymorphism, its name is \"Square\"", Assert.Single(await solution.WarningsAsync()));
+        Assert.Matches("with InferClosedTypePolymorphism, its name is \"Square\".* Otherwise, .*\"square\"", Assert.Single(await solution.WarningsAsync()));
     }
 
     [Fact]

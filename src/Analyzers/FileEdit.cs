@@ -4,12 +4,13 @@ using Microsoft.CodeAnalysis.Text;
 
 namespace AspireRedis.Analyzers;
 
-/// <summary>Inserts attributes and their using directive into one file. It edits the text, so that the rest keeps its format.</summary>
+/// <summary>Writes attributes and their using directive into one file. It edits the text, so that the rest keeps its format.</summary>
 /// <param name="copies">The documents of all projects that compile the file.</param>
 internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
 {
     private readonly SortedDictionary<int, string> _names = [];
     private readonly HashSet<int> _disputed = [];
+    private readonly HashSet<TextChange> _literals = [];
 
     public IReadOnlyList<DocumentId> Copies => copies;
 
@@ -23,6 +24,8 @@ internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
 
         _names[declarationStart] = name;
     }
+
+    public void WriteLiteral(NameOfUse use) => _literals.Add(new TextChange(use.Span, use.Literal));
 
     /// <summary>Returns the new text; null if a project could not compile it, because it lacks the attribute.</summary>
     public async Task<SourceText?> CreateTextAsync(Solution solution, CancellationToken token)
@@ -64,7 +67,7 @@ internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
             changes.Add(Insert(name.Key, $"[{attributeName}(\"{name.Value}\")]{separator}"));
         }
 
-        return text.WithChanges(changes);
+        return text.WithChanges(changes.Concat(_literals).OrderBy(change => change.Span.Start));
     }
 
     private static TextChange InsertUsing(CompilationUnitSyntax root, SourceText text, string newLine)

@@ -6,6 +6,7 @@ using Microsoft.CodeAnalysis.Diagnostics;
 namespace AspireRedis.Analyzers;
 
 /// <summary>Reports each use of a stored class that has neither <c>[RedisName]</c> nor a <c>Name</c> option.</summary>
+/// <remarks>It also reports a <c>[RedisName]</c> with <c>nameof</c>, because renaming the class would change that name.</remarks>
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
 public sealed class NameAnalyzer : DiagnosticAnalyzer
 {
@@ -14,11 +15,11 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
     private static readonly DiagnosticDescriptor s_rule = new(
         Id,
         title: "A stored class needs a name in Redis",
-        messageFormat: "'{0}' has no name in Redis. {1}.",
+        messageFormat: "'{0}' {1}.",
         category: "Reliability",
         DiagnosticSeverity.Warning,
         isEnabledByDefault: true,
-        description: "Without a name, the first use of the class throws. The fix adds the name under which version 0.3.0 stored it.");
+        description: "A name must exist, and must not follow a renamed class. The fix writes the name under which the data is stored.");
 
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics => [s_rule];
@@ -42,13 +43,25 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
 
         var names = new MissingNames(start.Compilation, () => InferenceSetting.IsSetIn(start.Compilation));
         start.RegisterSyntaxNodeAction(context => Check(context, names), SyntaxKind.InvocationExpression, SyntaxKind.GenericName);
+        start.RegisterSyntaxNodeAction(CheckAttribute, SyntaxKind.Attribute);
+    }
+
+    private static void CheckAttribute(SyntaxNodeAnalysisContext context)
+    {
+        if (NameOfUse.Find(context.Node, context.SemanticModel, context.CancellationToken) is not { } use)
+        {
+            return;
+        }
+
+        var advice = $"has a name in Redis that a rename would change, which would leave its data behind. Write [RedisName({use.Literal})]";
+        context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), context.ContainingSymbol?.Name, advice));
     }
 
     private static void Check(SyntaxNodeAnalysisContext context, MissingNames names)
     {
         foreach (var missing in names.In(context.Node, context.SemanticModel, context.CancellationToken))
         {
-            var advice = AdviceFor(missing, context.Compilation);
+            var advice = $"has no name in Redis. {AdviceFor(missing, context.Compilation)}";
             context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), missing.Type.Name, advice));
         }
     }
@@ -68,16 +81,18 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
         }
 
         var advice = $"Add [RedisName(\"{missing.Name}\")] to it";
+        if (missing.Name != type.Name && Hierarchies.DependsOnSetting(type))
+        {
+            // The setting may be in another project. The usual name would then lose the data, so it comes second.
+            advice = $"If version 0.3.0 has stored it with {InferenceSetting.Name}, its name is \"{type.Name}\", and its base class needs "
+                + $"one too. Otherwise, add [RedisName(\"{missing.Name}\")] to it";
+        }
+
         var assembly = type.ContainingAssembly.Name;
         if (assembly != compilation.AssemblyName)
         {
             advice += $" in {assembly}, which needs a reference to AspireRedis.Coordination for that. "
                 + $"If you cannot change the class, set its Name option to \"{missing.Name}\"";
-        }
-
-        if (missing.Name != type.Name && Hierarchies.DependsOnSetting(type))
-        {
-            advice += $". If version 0.3.0 has stored it with {InferenceSetting.Name}, its name is \"{type.Name}\", and its base class needs one too";
         }
 
         return advice;

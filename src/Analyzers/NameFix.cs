@@ -8,11 +8,12 @@ using Microsoft.CodeAnalysis.FindSymbols;
 namespace AspireRedis.Analyzers;
 
 /// <summary>Adds <c>[RedisName]</c> where a class is declared, which may be in another project than its use.</summary>
+/// <remarks>It also replaces <c>nameof</c> in that attribute with its current text.</remarks>
 [ExportCodeFixProvider(LanguageNames.CSharp)]
 [Shared]
 public sealed class NameFix : CodeFixProvider
 {
-    private const string Title = "Add [RedisName]";
+    private const string Title = "Write the name in [RedisName]";
 
     /// <inheritdoc/>
     public override ImmutableArray<string> FixableDiagnosticIds => [NameAnalyzer.Id];
@@ -40,13 +41,23 @@ public sealed class NameFix : CodeFixProvider
         var compilations = await Task.WhenAll(compiling).ConfigureAwait(false);
         var mayInfer = compilations.OfType<Compilation>().Any(InferenceSetting.IsMentionedIn);
         List<MissingName> certain = [];
+        Dictionary<DocumentId, FileEdit> edits = [];
         foreach (var project in uses.GroupBy(use => use.Project, use => use.Diagnostic.Location))
         {
             var compilation = await project.Key.GetCompilationAsync(token).ConfigureAwait(false);
             certain.AddRange(FindCertainNames(compilation!, project.Distinct(), mayInfer, token));
+            foreach (var location in project.Where(location => compilation!.ContainsSyntaxTree(location.SourceTree!)))
+            {
+                var file = location.SourceTree!;
+                var root = await file.GetRootAsync(token).ConfigureAwait(false);
+                var use = NameOfUse.Find(root.FindNode(location.SourceSpan), compilation!.GetSemanticModel(file), token);
+                if (use is not null && IsEditable(file.FilePath, solution))
+                {
+                    EditOf(file).WriteLiteral(use);
+                }
+            }
         }
 
-        Dictionary<DocumentId, FileEdit> edits = [];
         foreach (var missing in certain)
         {
             if (await FindDeclarationAsync(missing.Type, solution, token).ConfigureAwait(false) is not { } declaration)
@@ -54,15 +65,7 @@ public sealed class NameFix : CodeFixProvider
                 continue;
             }
 
-            // Several projects may compile one file, and so may the frameworks of one project.
-            var copies = solution.GetDocumentIdsWithFilePath(declaration.SyntaxTree.FilePath);
-            if (!edits.TryGetValue(copies[0], out var edit))
-            {
-                edit = new FileEdit(copies);
-                edits.Add(copies[0], edit);
-            }
-
-            edit.AddName(declaration.Span.Start, missing.Name!);
+            EditOf(declaration.SyntaxTree).AddName(declaration.Span.Start, missing.Name!);
         }
 
         var changed = solution;
@@ -75,6 +78,19 @@ public sealed class NameFix : CodeFixProvider
         }
 
         return changed;
+
+        // Several projects may compile one file, and so may the frameworks of one project.
+        FileEdit EditOf(SyntaxTree file)
+        {
+            var copies = solution.GetDocumentIdsWithFilePath(file.FilePath);
+            if (!edits.TryGetValue(copies[0], out var edit))
+            {
+                edit = new FileEdit(copies);
+                edits.Add(copies[0], edit);
+            }
+
+            return edit;
+        }
     }
 
     /// <summary>Leaves out each name that depends on an option that may or may not apply. A wrong name loses data.</summary>
