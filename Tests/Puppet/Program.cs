@@ -49,6 +49,9 @@ switch (args)
     case ["documents", .. var rest]:
         await ManyDocuments.RunAsync(rest);
         break;
+    case ["refused", var server]:
+        await RefusedCommand.RunAsync(server);
+        break;
     case ["largest-inputs", var connection]:
         await LargestInputsCommand.RunAsync(connection);
         break;
@@ -82,7 +85,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "ask | documents | largest-inputs | "
+            + "ask | documents | refused | largest-inputs | "
             + "starve | faulty-telemetry | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }

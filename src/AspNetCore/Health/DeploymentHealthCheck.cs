@@ -76,7 +76,8 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
             if (ReportsRelease && Gate.LateDifferences is [_, ..] differences)
             {
-                return HealthResults.Of(differences);
+                var others = (result.Data as HealthFindings)?.Reported ?? [];
+                return HealthResults.Of([.. differences, .. others]);
             }
 
             return awaitsAdmission ? HealthResults.Of([ReleaseGate.NotPassed], context.Registration.FailureStatus) : result;

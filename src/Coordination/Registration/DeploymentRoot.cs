@@ -178,7 +178,7 @@ internal sealed class DeploymentRoot
         var check = new ReleaseCheck(Service, release, id, Store, redis.Deployment, Logger<ReleaseCheck>())
         {
             Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
-            Events = new EventRule(options.Handlers, Store, redis.Deployment),
+            Shapes = new ShapeRule(new StoredClasses(Store, redis.Deployment, options.Handlers, Projections.All)),
             Jobs = new JobRule(Service, release.Build, Store, JobStore, redis.Instances),
             Projections = new ProjectionRules(Service, Projections.All, redis.Instances, redis.Deployment),
             Servers = CreateExaminer(),
@@ -194,14 +194,16 @@ internal sealed class DeploymentRoot
         var isDevelopment = _application.GetService<IHostEnvironment>()?.IsDevelopment() == true;
         var host = _application.GetService<IHostApplicationLifetime>();
         var exits = FindFlag(nameof(options.ExitAfterReleaseCheck)) ?? options.ExitAfterReleaseCheck;
-        return new ReleaseGate(check, redis.Deployment, connection, host, Logger<ReleaseCheck>())
+        var gate = new ReleaseGate(check, redis.Deployment, connection, host, Logger<ReleaseCheck>())
         {
             IsTool = release.IsTool,
-            OnlyWarns = options.ReleaseCheckOnlyWarns ?? isDevelopment,
+            OnlyWarns = FindFlag(nameof(options.ReleaseCheckOnlyWarns)) ?? options.ReleaseCheckOnlyWarns ?? isDevelopment,
             ConnectionName = Id.Name,
             ExitWith = exits ? release.Exit : null,
             ListGates = () => _application.GetServices<IHostedService>().OfType<ReleaseGate>(),
         };
+        Store.Written.RememberAsync = gate.TryRememberSoonAsync;
+        return gate;
     }
 
     public InstanceReporter CreateReporter(RedisBackend redis) => new(

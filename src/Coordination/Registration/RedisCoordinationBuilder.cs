@@ -243,6 +243,7 @@ public sealed class RedisCoordinationBuilder
     /// <param name="name">
     /// The name of the record type, such as <c>seat</c>, of the group, of the job, or of a stream that it handled. If the service has
     /// dropped a group or a job, its name means nothing else. For a job or records of the same name, prefix <c>job:</c> or <c>record:</c>.
+    /// A name with a version, such as <c>seat-held@v1</c>, confirms that no value of that version needs to be read any more.
     /// </param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RedisCoordinationBuilder Removed(string name)

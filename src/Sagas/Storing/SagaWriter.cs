@@ -23,7 +23,9 @@ internal sealed class SagaWriter : IStoreExtension
 
         foreach (var signal in definition.Steps.OfType<WaitDefinition>().Select(wait => wait.Signal))
         {
-            TypeName.ThrowIfNotRoot(signal, records.Records.Of(signal).Schema.Json.Type);
+            var type = records.Records.Of(signal);
+            TypeName.ThrowIfNotRoot(signal, type.Schema.Json.Type);
+            type.IsAwaitedSignal = true;
         }
     }
 
@@ -86,6 +88,7 @@ internal sealed class SagaWriter : IStoreExtension
         // The outbox cannot see everything that its SQL transaction changes, so it assumes that something depends on the start.
         var start = CreateStart(tx, id, state) with { MustBeNew = tx.Commit.Kind != CommitKind.Repeatable };
         CheckLimits(id, start.Payload!, earlier: null);
+        Records.Written.AddRecord(State);
         Store.Send(tx, start);
     }
 
@@ -118,6 +121,7 @@ internal sealed class SagaWriter : IStoreExtension
         var bytes = message.Payload.GetJson().Length;
         InputLimits.CheckValue(bytes, "signal", type.Name);
         tx.Input.AddChange(bytes + InputLimits.BytesOf(message.Headers));
+        Records.Written.AddSignal(type);
         Store.Send(tx, message);
     }
 
@@ -152,11 +156,11 @@ internal sealed class SagaWriter : IStoreExtension
             return;
         }
 
-        var state = ReadState(id, start.Payload!);
+        var first = CreateFirstState(id, start.Payload!) with { IsInput = isInput };
         var stored = await tx.Records.ReadAsync(State, id).ConfigureAwait(false);
         var own = tx.Records.FindWrite(State.KeyOf(id));
         saga.KeepsState = own is null ? stored is not null : own.Json is not null;
-        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan) { IsInput = isInput });
+        tx.Records.Write(first);
         saga.Headers = start.Headers is { Count: > 0 } ? start.Headers : null;
         apply(rules => rules.Start(start.Tag));
     }
@@ -199,6 +203,16 @@ internal sealed class SagaWriter : IStoreExtension
             saga.Note(Records.Clock.GetUtcNow(), text);
             Store.Write(tx, id, saga);
         }
+    }
+
+    /// <summary>Returns the write of a first state. If newer code has sent it, the write keeps the properties that this code lacks.</summary>
+    private RecordWrite CreateFirstState(string id, SagaPayload payload)
+    {
+        var sent = payload.ToRecord();
+        var state = State.Read(id, sent);
+        var hasUnknownProperties = State.HasUnknownProperties(sent);
+        var json = hasUnknownProperties ? sent.Json.ToArray() : State.Serialize(state);
+        return new RecordWrite(State, id, json, Timeout.InfiniteTimeSpan) { HasUnknownProperties = hasUnknownProperties };
     }
 
     private async Task<bool> TryStartAsync(Transaction tx, SagaMessage start)

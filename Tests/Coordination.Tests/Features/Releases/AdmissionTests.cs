@@ -91,6 +91,28 @@ public sealed class AdmissionTests : ReleaseHosts
         await host.StopAsync();
     }
 
+    [Fact]
+    public async Task Call_waits_for_a_slow_check_that_has_begun_after_the_start_of_the_host()
+    {
+        await using var servers = await StartWithFirstBuildAsync();
+        await servers.Server.StopAsync();
+        TaskCompletionSource hasBegun = new();
+        var slow = new Comparison("the table", async token =>
+        {
+            hasBegun.TrySetResult();
+            await Task.Delay(RedisPrimary.DefaultRetryTimeout + TimeSpan.FromSeconds(1), token);
+            return [];
+        });
+        var host = await DeployAsync(2, redis => AddHalls(redis).Configure(options => options.Release.Comparisons.Add(_ => slow)));
+        await servers.Server.StartAsync();
+        await hasBegun.Task.WaitAsync(Eventually.DefaultBound);
+
+        var seat = await host.Store().GetAsync<HallSeat>("A1");
+
+        Assert.Equal("ann", seat?.Holder);
+        await host.StopAsync();
+    }
+
     [Theory]
     [InlineData(UserKeys.Reporters, "the earlier releases")]
     [InlineData("{default}", "the records 'account'")]
@@ -170,17 +192,18 @@ public sealed class AdmissionTests : ReleaseHosts
         string[] expected =
         [
             "build\t1",
-            "event\tcredited\t1 1455d5a79b0f9c31\tevents%3Acredited",
             $"group\tbilling\t{typeof(Counting).FullName}, Coordination.Tests\tevents%3Acredited",
             "job\treport\t\t",
-            "paths\thall-seat\t1\t%24.holder",
-            "properties\thall-seat\t1 b2a7c10526881346\t",
+            "read\tEvent%7Bcredited%7Bevents%3Acredited",
+            "read\tRecord%7Bhall-seat%7B",
             $"record\thall-seat\t{typeof(HallSeat).FullName}, Coordination.Tests\t%7Bdeclared%7D",
+            "together\t\t\ta21331a824748341",
+            "written\tRecord%7Bhall-seat%7B\t1\tc82e25d02dce8bd2",
         ];
         Assert.Equal(expected, facts.Select(fact => $"{fact}").Order(StringComparer.Ordinal));
         var later = (object?[])(await servers.Server.ExecuteAsync(default, "HKEYS", key))!;
         var builds = Enumerable.Range(3, 21).Select(build => $"build\t{build}");
-        string[] kept = [.. builds, expected[1], "job\treport\t\t", "removal\tbilling\tgroup\t"];
+        string[] kept = [.. builds, "job\treport\t\t", expected[3], "removal\tbilling\tgroup\t", expected[6]];
         Assert.Equivalent(kept, later.Select(fact => $"{fact}"), strict: true);
     }
 

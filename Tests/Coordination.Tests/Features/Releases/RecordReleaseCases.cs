@@ -96,7 +96,7 @@ public abstract class RecordReleaseCases : ReleaseHosts
         var upcast = await DeployAsync(4, redis => redis.Record<OwnedSeat>(
             record => record.Name("seat").Version(2).Upcast<SeatProperties>(1, old => new OwnedSeat(old.Holder))));
 
-        Assert.Contains("increase the Version, and add .Upcast<OldClass>", difference, StringComparison.Ordinal);
+        Assert.Contains("add .Version(2).Upcast<OldClass>(1, ", difference, StringComparison.Ordinal);
         Assert.Equal(new OwnedSeat("ann"), await upcast.Store().GetAsync<OwnedSeat>("A1"));
     }
 

@@ -100,6 +100,61 @@ public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, I
     }
 
     [Fact]
+    public async Task Second_instance_repeats_a_postponed_comparison_until_one_instance_has_finished_it()
+    {
+        var isDown = true;
+        var first = await DeployAsync(1, redis => Compare(redis, () => isDown ? throw new IOException() : []));
+        await CreditAsync(first.Store());
+
+        await RefuseAsync(1, redis => Compare(redis, () => ["The table is hidden."]));
+        isDown = false;
+
+        await Eventually.HoldsAsync(RestartAsync, "the release is remembered");
+
+        async Task RestartAsync()
+            => Assert.Null(await Record.ExceptionAsync(() => RunAsync(1, redis => Compare(redis, () => ["The table is hidden."]))));
+    }
+
+    [Fact]
+    public async Task Command_that_an_earlier_build_has_run_is_not_refused_for_the_records_of_another_command()
+    {
+        var byEmail = new UniqueIndex<Member, string>("email", member => member.Email);
+        await RunAsync(1, redis => AddBoxes(redis), host => SendAsync(host, "a"));
+        await RunAsync(2, redis => redis.Record<Member>(record => record.Index(byEmail)), host => host.Store().WriteAsync(
+            tx => tx.Set("ann", new Member("ann@example.com"))));
+
+        await RunAsync(3, redis => AddBoxes(redis), host => SendAsync(host, "b"));
+
+        Assert.Contains("does not declare the index", await RefuseAsync(4), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Program_that_does_not_catch_its_refusal_prints_the_reasons_without_a_stack_trace_and_exits_with_1()
+    {
+        await using var program = ServiceProcess.StartDotNet(
+            BuiltProject.Path("Tests/Puppet"), new Dictionary<string, string?>(), ["refused", ConnectionString]);
+
+        Assert.Equal(1, await program.WaitForExitAsync(Eventually.DefaultBound));
+        Assert.Contains("- The table is hidden.", program.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("   at ", program.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Setting_that_turns_refusals_into_warnings_also_applies_without_the_package_for_ASP_NET_Core()
+    {
+        var builder = TestHost.CreateBuilder(name: Service);
+        Settings["Redis:ReleaseCheckOnlyWarns"] = "true";
+        Connect(builder);
+        Compare(builder.Services.AddRedisCoordinationCore(), () => ["The table is hidden."]);
+        using var host = builder.Build();
+
+        await host.StartAsync();
+        await host.StopAsync();
+
+        Assert.Contains("The table is hidden.", Assert.Single(Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public Task Difference_that_an_unavailable_shard_has_hidden_degrades_the_health() => HideDifferenceAsync("{accounts:0}");
 
     [Fact]
@@ -122,7 +177,7 @@ public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, I
 
         await UntilDegradedAsync(next, "but this process uses 4 partitions");
         await next.StopAsync();
-        await RunAsync(2, redis => AddAccounts(redis, 4));
+        await RefuseAsync(2, redis => AddAccounts(redis, 4));
     }
 
     private static void AddAccounts(RedisCoordinationBuilder redis, int partitions)

@@ -42,7 +42,7 @@ public sealed class RedisUserReleaseRuleTests(RedisFixture servers) : ReleaseRul
         });
         var key = new UserKeys("cinema").GroupsOf("releases:Cinema");
         var fields = (object?[])(await servers.Redis.OnEachPrimaryAsync("HKEYS", key))[0]!;
-        var newer = fields.Select(field => $"{field}").Where(field => field.Split('\t')[0] is "paths" or "job");
+        var newer = fields.Select(field => $"{field}").Where(field => field.Split('\t')[0] is Fact.Written or Fact.Read or Fact.Job);
         await servers.Redis.OnEachPrimaryAsync(["HDEL", key, .. newer]);
 
         var ofJob = await RefuseAsync(2, redis => AddJob(AddGuest<DatedGuest>(redis), "send-invoices"));
@@ -130,7 +130,7 @@ public abstract class ReleaseRuleCases : ReleaseHosts
 
         var stored = await upcast.Services.Deployment().Store.Storage.ReadAsync("guest:{default}:7", default);
         Assert.EndsWith("\n{\"name\":\"Bob\"}", Encoding.UTF8.GetString(stored.Value!.Value.Span), StringComparison.Ordinal);
-        Assert.StartsWith("Guest drops $.born, which this service has written.", difference, StringComparison.Ordinal);
+        Assert.StartsWith("Guest no longer fits the records 'guest' that this service has stored. It drops $.born.", difference, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -171,7 +171,7 @@ public abstract class ReleaseRuleCases : ReleaseHosts
         await DeployAsync(4, AddWelcome<SignedUpWithDefault>);
 
         await Eventually.TrueAsync(() => Notes.Count == 30, "all events are handled");
-        Assert.Contains("most events 'signed-up' that wait for the group 'welcome'", difference, StringComparison.Ordinal);
+        Assert.Contains("It adds $.birthday without a default.", difference, StringComparison.Ordinal);
         Assert.Empty(Warnings);
     }
 

@@ -49,7 +49,7 @@ public sealed class RenamedCodeTests(RedisFixture servers) : ReleaseHosts, IClas
 
         var difference = await RefuseAsync(2);
 
-        Assert.StartsWith("The properties or the Version of OwnedSeat have changed", difference, StringComparison.Ordinal);
+        Assert.StartsWith("OwnedSeat no longer fits the records 'owned-seat'", difference, StringComparison.Ordinal);
     }
 
     [RedisName("owned-seat")]

@@ -86,6 +86,8 @@ internal sealed partial class EventEncoding
         NameOrNumber,
     }
 
+    public JsonTypeInfo Json => _json;
+
     /// <summary>Converts the JSON of an event to alternating names and values, and adds them to <paramref name="fields"/>.</summary>
     /// <exception cref="InvalidOperationException">The event is not written as a JSON object.</exception>
     public void Encode(ReadOnlyMemory<byte> json, List<RedisValue> fields)
@@ -119,7 +121,7 @@ internal sealed partial class EventEncoding
     }
 
     /// <inheritdoc cref="EventType.Decode"/>
-    public object Decode(NameValueEntry[] fields, bool isStrict = false)
+    public object Decode(NameValueEntry[] fields, UnknownFields? unknown = null)
     {
         var isOwn = StreamFields.IsOwn(fields);
         var jsonProperties = ReadJsonField(fields);
@@ -157,12 +159,8 @@ internal sealed partial class EventEncoding
 
             var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json)
                 ?? throw new StreamDecodeException($"'{_eventType}' is empty");
-            if (isStrict)
-            {
-                UnknownFields.ThrowIfAny(fields, _properties.ContainsKey);
-                UnknownFields.ThrowIfLost(buffer.WrittenSpan, JsonSerializer.SerializeToUtf8Bytes(value, _json));
-            }
-
+            unknown?.Examine(fields, _properties.ContainsKey);
+            unknown?.Examine(buffer.WrittenSpan, JsonSerializer.SerializeToUtf8Bytes(value, _json));
             return value;
         }
         catch (Exception e) when (IsInvalidData(e))

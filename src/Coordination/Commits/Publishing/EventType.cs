@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
 using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
@@ -124,14 +125,14 @@ internal sealed class EventType
     }
 
     /// <param name="fields">The entry.</param>
-    /// <param name="isStrict">true if an event with unknown properties counts as invalid.</param>
+    /// <param name="unknown">Receives the properties that the class lacks; null to ignore them.</param>
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
-    public object Decode(NameValueEntry[] fields, bool isStrict = false)
+    public object Decode(NameValueEntry[] fields, UnknownFields? unknown = null)
     {
         var version = VersionOf(Stream, fields);
         if (version == Version)
         {
-            return _encoding.Decode(fields, isStrict);
+            return _encoding.Decode(fields, unknown);
         }
 
         if (!_earlier.TryGetValue(version, out var earlier))
@@ -142,7 +143,7 @@ internal sealed class EventType
             };
         }
 
-        var old = earlier.Encoding.Decode(fields, isStrict);
+        var old = earlier.Encoding.Decode(fields, unknown);
         try
         {
             return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");
@@ -155,6 +156,9 @@ internal sealed class EventType
 
     /// <inheritdoc cref="Schema.RoundTrip"/>
     public object RoundTrip(object value) => _schema.RoundTrip(value);
+
+    /// <summary>Returns the contract that reads a version; null if this code has none.</summary>
+    public JsonTypeInfo? JsonOf(int version) => EncodingOf(version)?.Json;
 
     public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format) == true;
 

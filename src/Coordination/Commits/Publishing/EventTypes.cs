@@ -50,6 +50,9 @@ internal sealed class EventTypes
     /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
+    /// <summary>Gets the types that were configured, handled or used so far.</summary>
+    public IEnumerable<EventType> All => _types.Values.Distinct();
+
     /// <summary>Gets the names of the streams in which an event type has a fairness key.</summary>
     public IEnumerable<string> StreamsWithTenants
         => _types.Values.Where(type => type.HasFairnessKey).Select(type => type.Stream.Name).Distinct();

@@ -3,26 +3,30 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Detects that an entry has more data than the class of its event could take.</summary>
-internal static class UnknownFields
+/// <summary>Detects that entries have more data than the classes of their events could take.</summary>
+internal sealed class UnknownFields
 {
-    /// <exception cref="StreamDecodeException">A field is neither metadata nor a property.</exception>
-    public static void ThrowIfAny(NameValueEntry[] fields, Func<string, bool> isProperty)
+    /// <summary>Gets or sets a sentence about the first property that a class has ignored; null if there was none.</summary>
+    public string? First { get; set; }
+
+    /// <summary>Notes a field that is neither metadata nor a property.</summary>
+    public void Examine(NameValueEntry[] fields, Func<string, bool> isProperty)
     {
         foreach (var field in fields)
         {
             var name = field.Name.ToString();
             if (!StreamFields.IsMetadata(name) && !isProperty(name))
             {
-                throw CreateException($"This code does not know its field '{name}'.");
+                First ??= $"This code does not know its field '{name}'.";
             }
         }
     }
 
+    /// <summary>Notes a property that a copy lacks.</summary>
     /// <param name="stored">The JSON of the event.</param>
     /// <param name="copy">The same JSON after this code has read it and written it again.</param>
-    /// <exception cref="StreamDecodeException">The copy has lost a part of the event.</exception>
-    public static void ThrowIfLost(ReadOnlySpan<byte> stored, ReadOnlySpan<byte> copy)
+    /// <exception cref="StreamDecodeException">The copy has changed a value of the event.</exception>
+    public void Examine(ReadOnlySpan<byte> stored, ReadOnlySpan<byte> copy)
     {
         if (stored.SequenceEqual(copy))
         {
@@ -30,11 +34,18 @@ internal static class UnknownFields
         }
 
         // The order may differ, and a new property may have got its default.
-        if (JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is { } loss)
+        var storedJson = JsonNode.Parse(stored);
+        var copiedJson = JsonNode.Parse(copy);
+        if (JsonComparison.FindLoss(storedJson, copiedJson) is not { } loss)
         {
-            throw CreateException(loss);
+            return;
         }
-    }
 
-    private static StreamDecodeException CreateException(string loss) => new($"{loss} Upgrade this instance, or add an Upcast.");
+        if (JsonComparison.FindChange(storedJson, copiedJson) is { } change)
+        {
+            throw new StreamDecodeException($"{change} Upgrade this instance, or add an Upcast.");
+        }
+
+        First ??= loss;
+    }
 }

@@ -10,7 +10,8 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
 
     public long Version => version;
 
-    private NameValueEntry[] Fields => field ??= ParseFields();
+    /// <exception cref="JsonException">The event is missing or damaged.</exception>
+    public NameValueEntry[] Fields => field ??= ParseFields();
 
     public static byte[] Encode(RedisValue[] fields)
     {
@@ -25,7 +26,7 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
     {
         try
         {
-            var happened = DecodeEvent(known, isStrict: false);
+            var happened = DecodeEvent(known, unknown: null);
             var eventId = StreamFields.Find(Fields, StreamFields.RawEventId).ToString();
             return new HistoryEntry(version, happened, eventId, StreamFields.OccurredAtOf(entryId: "", Fields))
             {
@@ -39,13 +40,14 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
     }
 
     /// <summary>Returns only the <see cref="HistoryEntry.Event"/> of <see cref="Decode"/>.</summary>
-    /// <exception cref="InvalidDataException">The event is missing, cannot be read, or has unknown properties.</exception>
-    public object DecodeForFold(Dictionary<string, EventType> known)
+    /// <param name="known">The event types, by name.</param>
+    /// <param name="unknown">Receives the properties that the event's class lacks.</param>
+    /// <exception cref="InvalidDataException">The event is missing or cannot be read.</exception>
+    public object DecodeForFold(Dictionary<string, EventType> known, UnknownFields unknown)
     {
         try
         {
-            // Otherwise, older code would compute another state than the code that has appended the event.
-            return DecodeEvent(known, isStrict: true);
+            return DecodeEvent(known, unknown);
         }
         catch (Exception e) when (e is StreamDecodeException or JsonException)
         {
@@ -70,10 +72,10 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
         return text.AsMemory(0, reader.CopyString(text));
     }
 
-    private object DecodeEvent(Dictionary<string, EventType> known, bool isStrict)
+    private object DecodeEvent(Dictionary<string, EventType> known, UnknownFields? unknown)
     {
         var typeName = (string?)StreamFields.Find(Fields, StreamFields.RawEventType) ?? throw new JsonException("It has no type.");
-        return known.TryGetValue(typeName, out var eventType) ? eventType.Decode(Fields, isStrict) : new UnknownEvent(typeName);
+        return known.TryGetValue(typeName, out var eventType) ? eventType.Decode(Fields, unknown) : new UnknownEvent(typeName);
     }
 
     private InvalidDataException CreateUnreadableException(Exception cause)

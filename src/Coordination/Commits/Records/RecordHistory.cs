@@ -47,9 +47,9 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         return replay.Count <= count && replay.Stamp == await ReadStampAsync(replay.Count).ConfigureAwait(false);
     }
 
-    /// <summary>Continues a replay up to a version, and returns the resulting state; null if the version is 0.</summary>
+    /// <summary>Continues a replay up to a version, and returns the resulting state.</summary>
     /// <exception cref="InvalidDataException">An event is missing, or this code cannot read or apply it.</exception>
-    public async Task<object?> FoldAsync(Replay start, long last)
+    public async Task<FoldedState> FoldAsync(Replay start, long last)
     {
         if (start.Failure is { } failure)
         {
@@ -57,15 +57,41 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         }
 
         var state = start.State is null ? null : type.Schema.Deserialize(start.State);
+        var ignored = start.IgnoredProperty;
+        var unknown = new UnknownFields();
         await foreach (var page in ReadPagesAsync(start.Count, last).ConfigureAwait(false))
         {
             foreach (var encoded in page)
             {
-                state = Apply(state, encoded, isLast: encoded.Version == last);
+                state = Apply(state, encoded.DecodeForFold(_eventTypes, unknown), encoded.Version, isLast: encoded.Version == last);
+                if (ignored is null && unknown.First is not null)
+                {
+                    ignored = $"Event {encoded.Version} of '{type.KeyOf(id)}' cannot be read. {unknown.First}";
+                }
             }
         }
 
-        return state;
+        return new FoldedState(state, ignored);
+    }
+
+    /// <summary>Returns the state after a version; null if that is 0.</summary>
+    /// <param name="version">The version.</param>
+    /// <param name="readRecordAsync">Reads the stored record. It is needed only if an event has an unknown property.</param>
+    /// <inheritdoc cref="FoldAsync" path="/exception"/>
+    public async Task<object?> GetAtVersionAsync(long version, Func<Task<StoredRecord?>> readRecordAsync)
+    {
+        var folded = await FoldAsync(Replay.None, version).ConfigureAwait(false);
+        if (folded.IgnoredProperty is null)
+        {
+            return folded.Value;
+        }
+
+        // Only the end of the history has a stored state to compare with.
+        var stored = await readRecordAsync().ConfigureAwait(false) ?? throw CreateDeletionException();
+        var soFar = new Replay(version, Stamp: "") { State = type.Serialize(folded.Value!), IgnoredProperty = folded.IgnoredProperty };
+        var whole = await FoldAsync(soFar, Memberships.Of(stored).Version).ConfigureAwait(false);
+        whole.ConfirmWith(type, stored);
+        return folded.Value;
     }
 
     /// <summary>Reads the events up to and including a version. They all belong to the same history.</summary>
@@ -105,19 +131,20 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         // Each page is read at one moment, so it belongs to the earlier ones if their last event still exists.
         if (stamp is not null && await ReadStampAsync(after).ConfigureAwait(false) != stamp)
         {
-            throw new InvalidDataException($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
+            throw CreateDeletionException();
         }
 
         return page;
     }
 
-    private object Apply(object? state, EncodedEvent encoded, bool isLast)
+    private InvalidDataException CreateDeletionException() => new($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
+
+    private object Apply(object? state, object happened, long version, bool isLast)
     {
-        var happened = encoded.DecodeForFold(_eventTypes);
         if (happened is UnknownEvent unknown)
         {
             throw new InvalidDataException(
-                $"Event {encoded.Version} of '{type.KeyOf(id)}' cannot be applied, because this code has no fold for "
+                $"Event {version} of '{type.KeyOf(id)}' cannot be applied, because this code has no fold for "
                 + $"'{unknown.TypeName}'. Upgrade this instance, or declare the fold.",
                 new UnknownEventException());
         }
@@ -132,7 +159,7 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         catch (Exception e)
         {
             throw new InvalidDataException(
-                $"The fold of '{type.KeyOf(id)}' fails at event {encoded.Version}. {e.Message}",
+                $"The fold of '{type.KeyOf(id)}' fails at event {version}. {e.Message}",
                 e);
         }
     }

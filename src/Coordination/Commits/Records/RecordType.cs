@@ -75,6 +75,9 @@ internal sealed class RecordType
     /// </summary>
     public bool IsWriter { get; set; }
 
+    /// <summary>Gets or sets a value indicating whether a saga of this instance waits for signals of this type.</summary>
+    public bool IsAwaitedSignal { get; set; }
+
     public PartitionLayout Layout { get; }
 
     /// <summary>Gets the class with which a writer claims the name; null if an option has given the name, which shares it.</summary>
@@ -165,6 +168,9 @@ internal sealed class RecordType
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
     public byte[] Serialize(object value) => Schema.SerializeChecked(value);
 
+    /// <summary>Returns the schema that reads a version; null if this code has none.</summary>
+    public Schema? SchemaOf(int version) => version == Options.Version ? Schema : _earlier.GetValueOrDefault(version);
+
     /// <summary>Returns the id in a key; null if the key does not belong to a record of this type.</summary>
     public string? IdIn(string key)
     {
@@ -251,6 +257,10 @@ internal sealed class RecordType
         return JsonComparison.FindLoss(json, copy) is null && JsonComparison.FindLoss(copy, json) is null;
     }
 
+    /// <summary>Returns whether this version or a newer one has stored the same value for each property of a state.</summary>
+    public bool AgreesWith(StoredRecord stored, object state)
+        => stored.Version >= Options.Version && JsonComparison.FindLoss(ToNode(state), Parse(stored.Json)) is null;
+
     /// <summary>Returns the value that a write stores; null if it deletes the record.</summary>
     /// <exception cref="InvalidDataException">The write would lose a part of the earlier record.</exception>
     public byte[]? Encode(RecordWrite write, StoredRecord? earlier, string memberships)
@@ -260,7 +270,7 @@ internal sealed class RecordType
             return null;
         }
 
-        var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
+        var record = new StoredRecord(write.HasUnknownProperties ? _shapeWithUnknown : Shape, Options.Version, memberships, write.Json);
 
         // In the state of a fold, an unknown property would miss this event. Without it, the code that knows it replays the history.
         if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && Options.Fold is null)

@@ -8,7 +8,7 @@ internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
     private readonly ConcurrentDictionary<(string Name, RecordPolicy Policy), Type> _names = new();
-    private readonly ConcurrentDictionary<RecordType, bool> _written = new();
+    private readonly ConcurrentDictionary<Type, RecordType> _guesses = new();
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
     private readonly Func<RecordDeclaration, RecordPolicy> _policyOf;
 
@@ -37,9 +37,6 @@ internal sealed class RecordTypes
     /// <summary>Gets the types that were declared or used so far.</summary>
     public IEnumerable<RecordType> All => _types.Values.Distinct();
 
-    /// <summary>Gets the types of which this instance has stored a record, or was about to.</summary>
-    public IEnumerable<RecordType> Written => _written.Keys;
-
     /// <summary>Gets the types that declare an index, or the removal of one.</summary>
     public IEnumerable<RecordType> Indexed
         => All.Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
@@ -58,7 +55,10 @@ internal sealed class RecordTypes
 
     public RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
 
-    public void NoteWrite(RecordType type) => _written.GetOrAdd(type, true);
+    /// <summary>Adds a type that the application may never use. Another class with its name then takes its place.</summary>
+    public RecordType Guess(Type type) => _guesses.GetOrAdd(type, Of);
+
+    public bool IsDeclared(RecordType type) => _configured.ContainsKey(type.Schema.Json.Type);
 
     private RecordType Create(Type type)
     {
@@ -79,11 +79,19 @@ internal sealed class RecordTypes
 
         // The keys of a projection contain its version, so it can take the name of the records that it replaces.
         var owner = _names.GetOrAdd((created.NameWithoutVersion, created.Policy), type);
-        if (owner != type)
+        if (owner == type)
+        {
+            return created;
+        }
+
+        if (_guesses.GetValueOrDefault(owner) is not { IsUsed: false } guess)
         {
             throw TypeName.Clash(created.NameWithoutVersion, owner, type);
         }
 
+        _names[(created.NameWithoutVersion, created.Policy)] = type;
+        _types.TryRemove(owner, out _);
+        created.IsWriter = guess.IsWriter;
         return created;
     }
 

@@ -35,6 +35,9 @@ internal sealed record RecordWrite(
     /// <summary>Gets a value indicating whether the application hands over the value, so that its limits apply.</summary>
     public bool IsInput { get; init; }
 
+    /// <summary>Gets a value indicating whether newer code has produced the <see cref="Json"/>, with properties of its own.</summary>
+    public bool HasUnknownProperties { get; init; }
+
     /// <summary>Gets the new value, without unknown properties and memberships; null if the record is deleted.</summary>
     public StoredRecord? Record => Json is null ? null : new(Type.Shape, Type.Options.Version, "", Json);
 

@@ -10,6 +10,9 @@ internal sealed record Replay(long Count, string Stamp)
     /// <summary>Gets the resulting state as JSON; null if there were no events, or the replay has failed.</summary>
     public byte[]? State { get; init; }
 
+    /// <inheritdoc cref="FoldedState.IgnoredProperty"/>
+    public string? IgnoredProperty { get; init; }
+
     /// <summary>Gets the reason why one of the events could not be read or applied; null if there is none.</summary>
     public InvalidDataException? Failure { get; init; }
 }

@@ -35,6 +35,10 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     public bool IsAppliedToAllRecords(TypeChange change)
         => StageOf(change) is ChangeStage.Provisional or ChangeStage.Finished;
 
+    /// <summary>Returns false if the partition is empty, or if all its records have a higher version.</summary>
+    public bool MayHaveVersion(int version)
+        => IsStored && !_stages.Keys.Any(change => change.Version > version && IsAppliedToAllRecords(change));
+
     /// <summary>Returns this instance's declared changes that have not yet reached the given stage.</summary>
     public IEnumerable<TypeChange> ChangesBefore(ChangeStage stage)
         => type.Changes.Where(change => StageOf(change) < stage);

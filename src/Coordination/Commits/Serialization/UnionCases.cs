@@ -64,6 +64,9 @@ internal sealed class UnionCases
         _ => "(object)",
     };
 
+    /// <summary>Returns true for a result of <see cref="NameOf"/>.</summary>
+    public static bool IsPlain(string name) => name.StartsWith('(');
+
     /// <exception cref="InvalidOperationException">The value has a derived type that its case does not list.</exception>
     public UnionCase Find(object value)
     {

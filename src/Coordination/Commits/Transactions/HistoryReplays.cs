@@ -59,8 +59,8 @@ internal sealed class HistoryReplays(IStorage storage, EventTypes events)
         var isValid = await history.BeginsWithAsync(earlier, count).ConfigureAwait(false);
         try
         {
-            var state = await history.FoldAsync(isValid ? earlier : Replay.None, count).ConfigureAwait(false);
-            return new Replay(count, stamp) { State = type.Serialize(state!) };
+            var folded = await history.FoldAsync(isValid ? earlier : Replay.None, count).ConfigureAwait(false);
+            return new Replay(count, stamp) { State = type.Serialize(folded.Value!), IgnoredProperty = folded.IgnoredProperty };
         }
         catch (InvalidDataException e)
         {

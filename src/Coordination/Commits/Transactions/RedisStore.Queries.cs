@@ -68,10 +68,11 @@ internal sealed partial class RedisStore
         ArgumentOutOfRangeException.ThrowIfNegative(version);
         ThrowIfInsideFunction();
         var history = HistoryOf<T>(id.Text, cancellationToken);
-        await Storage.EnsureAsync(Records.Of<T>().Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var type = Records.Of<T>();
+        await Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
         try
         {
-            return (T?)await history.FoldAsync(Replay.None, version).ConfigureAwait(false);
+            return (T?)await history.GetAtVersionAsync(version, ReadStoredAsync).ConfigureAwait(false);
         }
         catch (InvalidDataException)
         {
@@ -83,6 +84,9 @@ internal sealed partial class RedisStore
 
             throw;
         }
+
+        Task<StoredRecord?> ReadStoredAsync()
+            => RunAsync(tx => tx.Records.ReadAsync(type, id.Text).AsTask(), s_withoutReplicas, cancellationToken);
     }
 
     /// <summary>Warns once for each type that its class has a new property, but no migration stores the replayed states.</summary>

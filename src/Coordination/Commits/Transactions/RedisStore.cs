@@ -52,6 +52,8 @@ internal sealed partial class RedisStore : IRedisStore
 
     public NameOwners Owners => field ?? LazyInitializer.EnsureInitialized(ref field, () => new NameOwners(this, SharedNames));
 
+    public WrittenTypes Written { get; } = new();
+
     public OutgoingHeaders Headers { get; init; } = new(() => []);
 
     public TimeProvider Clock { get; }

@@ -411,6 +411,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         bool isTimer)
     {
         Store.Events.NotePublish(type.Stream);
+        Store.Written.AddEvent(type);
         var span = StreamTelemetry.StartSend(part, eventId);
         AddSpan(span);
         if (isTimer)

@@ -279,6 +279,11 @@ internal sealed class TransactionCall<T>(
         {
             await store.Storage.EnsureAsync(layout, store: true).ConfigureAwait(false);
         }
+
+        if (commit.HasChanges)
+        {
+            await store.Written.Remembering.ConfigureAwait(false);
+        }
     }
 
     /// <summary>Checks and raises the fences of the caller's leases that the commit script cannot check.</summary>

@@ -109,7 +109,7 @@ internal sealed class TransactionIndexes(Transaction tx)
 
         if (write.Json is not null)
         {
-            tx.Store.Records.NoteWrite(type);
+            tx.Store.Written.AddRecord(type);
         }
 
         var before = Memberships.Of(earlier);

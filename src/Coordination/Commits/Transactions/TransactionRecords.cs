@@ -74,7 +74,7 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         var state = await ReplayAsync(type, id, stored).ConfigureAwait(false);
-        return new StoredRecord(type.Shape, type.Options.Version, stored.Memberships, type.Serialize(state!));
+        return new StoredRecord(type.Shape, type.Options.Version, stored.Memberships, type.Serialize(state));
     }
 
     /// <summary>
@@ -330,7 +330,7 @@ internal sealed class TransactionRecords(Transaction tx)
         }
     }
 
-    private async Task<object?> ReplayAsync(RecordType type, string id, StoredRecord stored)
+    private async Task<object> ReplayAsync(RecordType type, string id, StoredRecord stored)
     {
         var key = type.KeyOf(id);
         var count = CountEvents(key, stored);
@@ -344,7 +344,8 @@ internal sealed class TransactionRecords(Transaction tx)
         var maxEvents = Math.Clamp(MaxReplayedBytes / (stored.Json.Length + 1), MinReplayedEvents, MaxReplayedEvents);
         if (start.Failure is not null || count - start.Count <= maxEvents)
         {
-            return await history.FoldAsync(start, count).ConfigureAwait(false);
+            var folded = await history.FoldAsync(start, count).ConfigureAwait(false);
+            return folded.ConfirmWith(type, stored);
         }
 
         lock (tx.Lock)

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>
@@ -7,9 +9,12 @@ namespace AspireRedis.Coordination;
 /// <remarks>All features pass this one place, so a refused instance can neither write nor take work.</remarks>
 internal sealed class Admission
 {
+    private static readonly TimeSpan s_maxWaitForCheck = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(200);
     private static readonly AsyncLocal<bool> s_isExempt = new();
 
     private volatile Task _granted = Task.CompletedTask;
+    private Func<bool> _isProgressing = () => false;
 
     public bool IsGranted => _granted.IsCompleted;
 
@@ -22,7 +27,13 @@ internal sealed class Admission
     /// <summary>Lets the commands of the calling asynchronous method pass, because it is the release check itself.</summary>
     public static void ExemptCaller() => s_isExempt.Value = true;
 
-    public void HoldUntil(Task granted) => _granted = granted;
+    /// <param name="granted">The task that completes with the admission.</param>
+    /// <param name="isProgressing">Returns true while Redis is available, and the check only needs more time.</param>
+    public void HoldUntil(Task granted, Func<bool> isProgressing)
+    {
+        _isProgressing = isProgressing;
+        _granted = granted;
+    }
 
     /// <exception cref="RedisUnavailableException">The instance was not admitted in time.</exception>
     public async ValueTask WaitAsync(TimeSpan timeout, CancellationToken cancellationToken)
@@ -33,6 +44,14 @@ internal sealed class Admission
         }
 
         await _granted.WaitAsync(timeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // After a slow first connection, the host has started before the check. The wait for that check is no outage.
+        var deadline = new Deadline(TimeProvider.System, s_maxWaitForCheck);
+        while (!IsGranted && _isProgressing() && !deadline.HasPassed && !cancellationToken.IsCancellationRequested)
+        {
+            await _granted.WaitAsync(s_pollInterval, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         cancellationToken.ThrowIfCancellationRequested();
         if (!IsGranted)
         {

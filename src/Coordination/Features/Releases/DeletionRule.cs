@@ -18,7 +18,8 @@ internal sealed class DeletionRule(Projection projection, Removals removals)
     }
 
     private string Describe(string earlier)
-        => $"The rows of '{earlier}' count histories that have been deleted. A build of '{Rows.Name}' lacks these, so its sums would fall. "
+        => $"The rows of '{earlier}' count histories that have been deleted. The shared rows of '{Rows.Name}' "
+            + "would lack all that the events of these histories have contributed. "
             + "Keep the earlier version, or first copy the figures that must stay into ordinary records. "
             + $"To accept the loss, add {removals.CallFor(Fact.Record, earlier)}.";
 

@@ -72,15 +72,15 @@ internal sealed class FoldRule(RedisStore store, ILogger logger)
         }
         catch (InvalidDataException e) when (RecordSample.IsCausedByRecord(e))
         {
-            // Newer code may have appended an event that this code does not know.
+            // Newer code may have appended an event or a property that this code does not know. ShapeRule finds changed events.
             return false;
         }
 
         async Task<JsonNode?> ReplayAsync()
         {
             var history = new RecordHistory(type, record.Id, store.Events, ReadEventsAsync);
-            var state = await history.FoldAsync(Replay.None, count).ConfigureAwait(false);
-            return JsonOf(type, state!);
+            var folded = await history.FoldAsync(Replay.None, count).ConfigureAwait(false);
+            return JsonOf(type, folded.ConfirmWith(type, record.Stored));
         }
 
         async Task<StoredValue[]> ReadEventsAsync(string key, List<long> versions)

@@ -1,20 +1,11 @@
-using System.Collections.Concurrent;
-
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the records that this service has written, and that this release could not read or write.</summary>
+/// <summary>Finds the records that this service has written, and that this release could not write.</summary>
 internal sealed class RecordRules(RedisStore store)
 {
-    private readonly ConcurrentDictionary<RecordType, Fact[]> _facts = new();
-
-    // Version 0.3 of the library has stored only a checksum of the properties that it has written.
-    private readonly ConcurrentDictionary<Fact, bool> _pathsOfEarlierWrites = new();
-
     /// <summary>Gets the types that this instance has written.</summary>
-    public IEnumerable<Fact> Facts => store.Records.Written
-        .Where(type => type.Policy.HasCatalog)
-        .SelectMany(type => _facts.GetOrAdd(type, FactsOf))
-        .Union(_pathsOfEarlierWrites.Keys);
+    public IEnumerable<Fact> Facts
+        => store.Written.Records.Select(type => new Fact(Fact.Record, type.Name, ClassName.Of(type.Schema.Json.Type)));
 
     public IEnumerable<Comparison> List(ReleaseContext context) => context.Facts
         .Where(fact => fact.Kind == Fact.Record && !context.Removals.Covers(fact))
@@ -35,16 +26,13 @@ internal sealed class RecordRules(RedisStore store)
         }
     }
 
-    private static Fact[] FactsOf(RecordType type)
-        => [new(Fact.Record, type.Name, ClassName.Of(type.Schema.Json.Type)), PropertyRule.FactOf(type), PropertyRule.PathsFactOf(type)];
-
     private static string DescribeRemoval(RecordType type, ReleaseContext context)
         => $"If this service no longer writes these records, add {context.Removals.CallFor(Fact.Record, type.Name)}.";
 
     private async Task<IEnumerable<string>> CompareAsync(
         IGrouping<string, string> classes, ReleaseContext context, CancellationToken cancellationToken)
     {
-        if (new RecordFinder(store).Find(classes.Key, classes) is not { } type)
+        if (FindType(classes.Key, classes) is not { } type)
         {
             return [];
         }
@@ -59,22 +47,17 @@ internal sealed class RecordRules(RedisStore store)
 
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
         var refusals = catalogs.Select(catalog => catalog.FindRefusalOfWrites()).OfType<string>();
-        if (refusals.FirstOrDefault() is { } refusal)
+        return refusals.FirstOrDefault() is { } refusal ? [$"{refusal} {DescribeRemoval(type, context)}"] : [];
+    }
+
+    private RecordType? FindType(string name, IEnumerable<string> formerClasses)
+    {
+        var finder = new ClassFinder(store);
+        if (finder.FindKnownRecord(name) is { } known)
         {
-            return [$"{refusal} {DescribeRemoval(type, context)}"];
+            return known;
         }
 
-        if (!context.IsNewRelease)
-        {
-            return [];
-        }
-
-        if (context.Facts.Contains(PropertyRule.FactOf(type)))
-        {
-            _pathsOfEarlierWrites[PropertyRule.PathsFactOf(type)] = true;
-        }
-
-        var difference = await new PropertyRule(type, context).CompareAsync(cancellationToken).ConfigureAwait(false);
-        return difference is null ? [] : [difference];
+        return finder.GuessRecord(name, formerClasses) is { } guessed ? store.Records.Guess(guessed) : null;
     }
 }

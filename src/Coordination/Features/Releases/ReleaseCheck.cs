@@ -4,25 +4,6 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>One comparison of this release with Redis.</summary>
-/// <param name="Subject">The text that names it in the log.</param>
-/// <param name="RunAsync">Returns each difference, with its remedy.</param>
-internal sealed record Comparison(string Subject, Func<CancellationToken, Task<IEnumerable<string>>> RunAsync)
-{
-    /// <summary>Gets the function that recognizes an outage. A comparison that an outage has prevented is repeated.</summary>
-    public Func<Exception, bool> IsOutage { get; init; } = RedisFailure.IsOutage;
-
-    /// <summary>Returns one finding with all differences; null if there are none.</summary>
-    /// <remarks>A difference can quote the error of a stored record.</remarks>
-    public async Task<Finding?> ExamineAsync(CancellationToken cancellationToken)
-    {
-        var differences = await RunAsync(cancellationToken).ConfigureAwait(false);
-        var error = string.Join(' ', differences);
-        var text = $"This release does not fit {Subject} in Redis.";
-        return error.Length == 0 ? null : new Finding(FindingSeverity.Warning, "Release", $"release:{Subject}", text) { Error = error };
-    }
-}
-
 /// <summary>Compares the declarations of this instance with Redis.</summary>
 /// <remarks>The comparison only reads, so that a refused release leaves nothing that admits it later, or refuses another one.</remarks>
 internal sealed class ReleaseCheck(
@@ -36,10 +17,11 @@ internal sealed class ReleaseCheck(
 
     // The facts from before this instance has added its own, with which it would only compare itself.
     private List<Fact>? _earlier;
+    private volatile bool _isComparing;
 
     public required GroupRules Groups { get; init; }
 
-    public required EventRule Events { get; init; }
+    public required ShapeRule Shapes { get; init; }
 
     public required JobRule Jobs { get; init; }
 
@@ -55,9 +37,17 @@ internal sealed class ReleaseCheck(
 
     public string Service => service;
 
-    /// <summary>Gets the facts of this instance. They grow when it first writes a record type.</summary>
+    /// <summary>Gets the facts of this instance. They grow when it first uses a class.</summary>
     public List<Fact> OwnFacts
-        => [.. _records.Facts.Select(_facts.WithDeclaration), .. _folds.Facts, .. Groups.Facts, .. Events.Facts, .. Jobs.Facts];
+        => [.. WrittenFacts, .. _facts.Declarations, .. _folds.Facts, .. Groups.Facts, .. Shapes.DeclaredFacts, .. Jobs.Facts];
+
+    /// <summary>Gets a value indicating whether a comparison waits for the end of an outage.</summary>
+    public bool HasPostponed => !_skipped.IsEmpty;
+
+    /// <summary>Gets a value indicating whether Redis has answered the first request of a check that is still running.</summary>
+    public bool IsComparing => _isComparing;
+
+    private IEnumerable<Fact> WrittenFacts => _records.Facts.Select(_facts.WithDeclaration).Concat(Shapes.WrittenFacts);
 
     /// <summary>Gets a value indicating whether a node of a cluster has replied. One unavailable shard must not stop a release.</summary>
     public bool KnowsShards => deployment.IsCluster && deployment.Primaries.Count > 0;
@@ -76,7 +66,15 @@ internal sealed class ReleaseCheck(
         var comparing = RunAllAsync(ListComparisons(facts ?? [], isNewRelease), cancellationToken);
         var examining = ExamineServersAsync(cancellationToken);
         var holding = TryAsync("the builds of projections", Projections.FindHoldAsync, onSkip: null, cancellationToken);
-        await Task.WhenAll(comparing, examining, holding).ConfigureAwait(false);
+        _isComparing = facts is not null;
+        try
+        {
+            await Task.WhenAll(comparing, examining, holding).ConfigureAwait(false);
+        }
+        finally
+        {
+            _isComparing = false;
+        }
 
         var differences = await comparing.ConfigureAwait(false);
         var findings = await examining.ConfigureAwait(false);
@@ -124,10 +122,21 @@ internal sealed class ReleaseCheck(
     }
 
     /// <summary>Stores what later releases must be compared with. Call it only after the instance has been admitted.</summary>
-    /// <remarks>A release whose commits are refused does not count as admitted. Otherwise, a restart would let them pass.</remarks>
-    public async Task RememberAsync(List<Fact> own, CancellationToken cancellationToken)
+    /// <param name="own">The <see cref="OwnFacts"/>.</param>
+    /// <param name="hasPassed">
+    /// false to store only what the instance has written. The next instance of this release then repeats the comparisons.
+    /// </param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public async Task RememberAsync(List<Fact> own, bool hasPassed, CancellationToken cancellationToken)
     {
         await ReadEarlierAsync(cancellationToken).ConfigureAwait(false);
+        if (!hasPassed)
+        {
+            await _facts.AddAsync(WrittenFacts, cancellationToken).ConfigureAwait(false);
+            return;
+        }
+
+        // A release whose commits are refused does not count as admitted. Otherwise, a restart would let them pass.
         await _facts.UpdateAsync(own, addsRelease: deployment.Admission.CommitRefusal is null, cancellationToken).ConfigureAwait(false);
     }
 
@@ -177,14 +186,16 @@ internal sealed class ReleaseCheck(
     private List<Comparison> ListComparisons(List<Fact> facts, bool isNewRelease)
     {
         var written = facts.Where(fact => fact.Kind == Fact.Record).Select(fact => fact.Name);
-        var scan = new SampleScan(deployment, written.Concat(store.Records.All.Select(type => type.Name)));
+        var shaped = facts.Select(ShapeFact.From).OfType<ShapeFact>().Where(fact => fact.Name.Kind == ValueKind.Record);
+        var known = store.Records.All.Select(type => type.Name);
+        var scan = new SampleScan(deployment, [.. written, .. shaped.Select(fact => fact.Name.Name), .. known]);
         var removals = new Removals(release.Removed, facts, OwnFacts);
         var context = new ReleaseContext(_facts.WithoutOtherRoles(facts), isNewRelease, removals, new RecordSample(store, scan, logger));
         List<Comparison> comparisons = [.. new RegionRule(deployment).List(), .. _records.List(context), .. Projections.List(context)];
         if (isNewRelease)
         {
             comparisons.AddRange(Groups.List(facts));
-            comparisons.AddRange(Events.List(facts));
+            comparisons.AddRange(Shapes.List(context));
             comparisons.AddRange(Jobs.List(context));
             comparisons.AddRange(IndexRule.List(store, deployment, context.Sample));
             comparisons.AddRange(_folds.List(context));

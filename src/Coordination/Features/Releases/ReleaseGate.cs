@@ -19,10 +19,12 @@ internal sealed class ReleaseGate(
     private static readonly TimeSpan s_rememberInterval = TimeSpan.FromSeconds(10);
 
     private readonly TaskCompletionSource _admitted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly SemaphoreSlim _remembering = new(1);
     private volatile Finding? _hold;
     private volatile Finding[] _lateDifferences = [];
+    private volatile bool _hasPassed;
     private bool _hasBegun;
-    private int _rememberedCount = -1;
+    private (int Count, bool HasPassed) _remembered = (-1, false);
     private Deadline _nextRemembering = new(TimeProvider.System, TimeSpan.Zero);
 
     /// <summary>Gets the finding about an instance that has not been admitted yet.</summary>
@@ -55,7 +57,7 @@ internal sealed class ReleaseGate(
         _hasBegun = true;
         if (!IsTool)
         {
-            deployment.Admission.HoldUntil(_admitted.Task);
+            deployment.Admission.HoldUntil(_admitted.Task, isProgressing: () => check.IsComparing);
         }
 
         if (ExitWith is { } exit)
@@ -97,10 +99,17 @@ internal sealed class ReleaseGate(
         await base.StopAsync(cancellationToken).ConfigureAwait(false);
 
         // A short-lived instance must also remember what it has written.
-        if (check.OwnFacts.Count != _rememberedCount)
+        if (_remembered != (check.OwnFacts.Count, _hasPassed))
         {
             await TryRememberSoonAsync().ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Remembers the facts without delaying the start, a commit or the shutdown for long during an outage.</summary>
+    public async Task TryRememberSoonAsync()
+    {
+        using var timeout = new CancellationTokenSource(s_pollInterval);
+        await RememberAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -185,6 +194,7 @@ internal sealed class ReleaseGate(
         }
         else if (verdict.IsRefusal)
         {
+            RefusalExit.Install();
             throw new ReleaseRefusedException(check.Service, verdict.Problems);
         }
         else
@@ -194,6 +204,7 @@ internal sealed class ReleaseGate(
         }
 
         _hold = verdict.Hold;
+        _hasPassed = !check.HasPostponed;
         _admitted.SetResult();
     }
 
@@ -250,6 +261,8 @@ internal sealed class ReleaseGate(
                 "The release check would have refused this release, but an outage delayed it. {Problem}", difference.ToString());
             _lateDifferences = [.. _lateDifferences, difference];
         }
+
+        _hasPassed = !check.HasPostponed && _lateDifferences is [];
     }
 
     private void Warn(string problem) => logger.LogWarning("The release check only warns. {Problem}", problem);
@@ -262,26 +275,37 @@ internal sealed class ReleaseGate(
         }
     }
 
-    /// <summary>Stores new facts at once. It repeats the others, because a failover can lose them.</summary>
     private async Task RememberAsync(CancellationToken cancellationToken)
     {
-        var facts = check.OwnFacts;
-        var isDue = facts.Count != _rememberedCount || _nextRemembering.HasPassed;
-        if (!isDue || !_admitted.Task.IsCompleted || deployment.IsStandby)
+        if (!_admitted.Task.IsCompleted || deployment.IsStandby)
         {
             return;
         }
 
-        await check.RememberAsync(facts, cancellationToken).ConfigureAwait(false);
-        _rememberedCount = facts.Count;
-        _nextRemembering = new Deadline(TimeProvider.System, s_rememberInterval);
+        await _remembering.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            await RememberIfDueAsync(cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            _remembering.Release();
+        }
     }
 
-    /// <summary>Remembers the facts without delaying the start or the shutdown during an outage.</summary>
-    private async Task TryRememberSoonAsync()
+    /// <summary>Stores new facts at once. It repeats the others, because a failover can lose them.</summary>
+    private async Task RememberIfDueAsync(CancellationToken cancellationToken)
     {
-        using var timeout = new CancellationTokenSource(s_pollInterval);
-        await RememberAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var hasPassed = _hasPassed;
+        var facts = check.OwnFacts;
+        if (_remembered == (facts.Count, hasPassed) && !_nextRemembering.HasPassed)
+        {
+            return;
+        }
+
+        await check.RememberAsync(facts, hasPassed, cancellationToken).ConfigureAwait(false);
+        _remembered = (facts.Count, hasPassed);
+        _nextRemembering = new Deadline(TimeProvider.System, s_rememberInterval);
     }
 
     private void LogFailure(Exception failure) => logger.LogDebug(failure, "A step of the release check failed and will be retried.");

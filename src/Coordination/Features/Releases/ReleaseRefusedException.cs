@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The exception that fails the start of a host whose code cannot work correctly with its Redis.</summary>
 /// <remarks>
 /// A service that declares no record, handler or job starts on a server that would lose its data. Its commits then throw this exception.
-/// See docs/guides/releases.md.
+/// If nobody catches the refusal of a start, the program prints the message, and exits with 1. See docs/guides/releases.md.
 /// </remarks>
 public sealed class ReleaseRefusedException : InvalidOperationException
 {
@@ -13,4 +13,7 @@ public sealed class ReleaseRefusedException : InvalidOperationException
 
     /// <summary>Gets each difference between the release and Redis, with its remedy.</summary>
     public IReadOnlyList<string> Differences { get; }
+
+    /// <summary>Returns the type and the message. It omits the stack trace, which would bury the remedies in a log.</summary>
+    public override string ToString() => $"{GetType()}: {Message}";
 }

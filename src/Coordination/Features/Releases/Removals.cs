@@ -25,8 +25,16 @@ internal sealed class Removals(IReadOnlySet<string> removed, List<Fact> stored, 
         Fact.Group => removed.Contains(fact.Name) || removed.Contains(fact.Stream),
         Fact.Job => Covers(Fact.Job, fact.Name),
         Fact.Record or Fact.Properties or Fact.Paths or Fact.Fold => Covers(Fact.Record, fact.Name),
+        Fact.Written or Fact.Read => removed.Count > 0 && ShapeFact.From(fact) is { } shape && Covers(shape),
         _ => false,
     };
+
+    private bool Covers(ShapeFact shape)
+    {
+        var name = shape.Name.Name;
+        var isRemovedRecord = shape.Name.Kind == ValueKind.Record && Covers(Fact.Record, name);
+        return isRemovedRecord || removed.Contains(ShapeFact.RemovalOf(name, shape.Version));
+    }
 
     // A job of version 0.3 has no fact.
     private bool PlainNameMeans(string kind, string name)

@@ -3,43 +3,6 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Something that an admitted release of a service has done. Its text is a stored format.</summary>
-/// <param name="Kind">One of the constants.</param>
-/// <param name="Name">The name of the record type, the event, the group or the job, or the <see cref="ReleaseDeclaration.Build"/>.</param>
-/// <param name="Value">A class, a version, a checksum of properties, the kind of a removal, or the time of a build's admission.</param>
-/// <param name="Stream">A stream, the paths of properties, a build's declarations, or <see cref="Declared"/> for records.</param>
-internal sealed record Fact(string Kind, string Name, string Value, string Stream = "")
-{
-    public const string Record = "record";
-    public const string Properties = "properties";
-    public const string Paths = "paths";
-    public const string Fold = "fold";
-    public const string Event = "event";
-    public const string Group = "group";
-    public const string Job = "job";
-    public const string Removal = "removal";
-    public const string Build = "build";
-
-    /// <summary>Marks the records that a release has written with a declaration.</summary>
-    public const string Declared = "{declared}";
-
-    public string Text => string.Join('\t', Kind, Uri.EscapeDataString(Name), Value, Uri.EscapeDataString(Stream));
-
-    // Several instances admit one build at the same time.
-    public string Field => Kind == Build ? $"{Kind}\t{Name}" : Text;
-
-    /// <returns>null for a text that this version cannot read, so that it does not hide the others.</returns>
-    public static Fact? Parse(string text)
-    {
-        if (text.Split('\t') is not [var kind, var name, var value, var stream])
-        {
-            return null;
-        }
-
-        return new Fact(kind, Uri.UnescapeDataString(name), value, Uri.UnescapeDataString(stream));
-    }
-}
-
 /// <summary>Keeps the facts of one service in a hash.</summary>
 internal sealed class ServiceFacts(string service, ReleaseDeclaration release, ReleaseId id, RedisDeployment deployment)
 {
@@ -52,15 +15,33 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
     /// <summary>Returns true if this release was admitted before, so that it is restarted or rolled back.</summary>
     public bool HasThisRelease(List<Fact> facts) => facts.Exists(fact => IsThisBuild(fact) && HasTheseDeclarations(fact));
 
+    /// <summary>Gets the fact with the records that this release declares; none if there are no such records.</summary>
+    public IEnumerable<Fact> Declarations
+        => id.Records.Count == 0 ? [] : [new Fact(Fact.Together, Name: "", Value: "", string.Join('\n', DeclaredNames))];
+
+    private IEnumerable<string> DeclaredNames => id.Records.Order(StringComparer.Ordinal);
+
     /// <summary>Leaves out the records that only another command or role of this program declares and writes.</summary>
     public List<Fact> WithoutOtherRoles(List<Fact> facts)
     {
-        if (!facts.Exists(ShowsOtherRole))
+        var declared = facts.Where(fact => fact is { Kind: Fact.Record, Stream: Fact.Declared }).Select(fact => fact.Name).ToHashSet();
+        var together = facts.Where(fact => fact.Kind == Fact.Together).Select(fact => fact.Stream.Split('\n')).ToList();
+        var hasOtherRole = facts.Exists(ShowsOtherRole);
+        var others = declared.Except(id.Records).Where(name => hasOtherRole || IsApartFromOwnRecords(name)).ToHashSet();
+        return facts.FindAll(fact => !IsOfOtherRole(fact));
+
+        // A release that has only forgotten a declaration has no records from which these were always separate.
+        bool IsApartFromOwnRecords(string name)
         {
-            return facts;
+            var companions = together.Where(names => names.Contains(name)).SelectMany(names => names).ToList();
+            return companions.Count > 0 && declared.Intersect(id.Records).Except(companions).Any();
         }
 
-        return facts.FindAll(fact => fact is not { Kind: Fact.Record, Stream: Fact.Declared } || id.Records.Contains(fact.Name));
+        bool IsOfOtherRole(Fact fact) => fact switch
+        {
+            { Kind: Fact.Record, Stream: Fact.Declared } => others.Contains(fact.Name),
+            _ => others.Count > 0 && ShapeFact.From(fact)?.Name is { Kind: ValueKind.Record } shape && others.Contains(shape.Name),
+        };
     }
 
     /// <summary>Notes in a fact whether this release declares its records.</summary>
@@ -76,6 +57,13 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         return [.. values.Select(value => Fact.Parse(value.ToString())).OfType<Fact>()];
     }
 
+    /// <summary>Adds facts, and changes nothing else.</summary>
+    public async Task AddAsync(IEnumerable<Fact> own, CancellationToken cancellationToken)
+    {
+        var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        await SetAsync(own.Except(stored), cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Adds the facts and the release of this instance, and deletes the removed names and the oldest builds.</summary>
     public async Task UpdateAsync(List<Fact> own, bool addsRelease, CancellationToken cancellationToken)
     {
@@ -84,12 +72,9 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         var build = WithTheseDeclarations(stored.Find(IsThisBuild) ?? new Fact(Fact.Build, id.Build, now));
         var removals = new Removals(release.Removed, stored, own);
         var added = addsRelease ? own.Append(build) : own;
-        foreach (var fact in added.Concat(removals.Facts).Except(stored))
-        {
-            await ChangeAsync(fact.Field, fact.Text, cancellationToken).ConfigureAwait(false);
-        }
+        await SetAsync(added.Concat(removals.Facts).Except(stored), cancellationToken).ConfigureAwait(false);
 
-        var removed = stored.Where(removals.Covers).Except(own);
+        var removed = stored.Where(removals.Covers).ExceptBy(own.Select(fact => fact.Field), fact => fact.Field);
         var oldestBuilds = stored
             .Where(fact => fact.Kind == Fact.Build && !IsThisBuild(fact))
             .OrderByDescending(fact => fact.Value, StringComparer.Ordinal)
@@ -118,6 +103,9 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
     }
 
     private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == id.Build;
+
+    private Task<RedisResult[]> SetAsync(IEnumerable<Fact> facts, CancellationToken cancellationToken)
+        => Task.WhenAll(facts.Select(fact => ChangeAsync(fact.Field, fact.Text, cancellationToken)));
 
     private Task<RedisResult> ChangeAsync(string field, string text, CancellationToken cancellationToken)
         => deployment.EvaluateAsync(RedisGroupDirectory.ChangeScript, [Key], [field, text], cancellationToken);

@@ -1,0 +1,63 @@
+using System.Text.Json.Serialization.Metadata;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The class of records, or of signals, which are declared like records but stored inside their sagas.</summary>
+internal sealed class RecordClass(ValueKind kind, RecordType type, RedisStore store) : StoredClass
+{
+    private const int RecordsAtOnce = 50;
+
+    public override ValueName Name => new(kind, type.Name);
+
+    public override int Version => type.Options.Version;
+
+    /// <summary>Gets the type if it has a history; otherwise, null.</summary>
+    public RecordType? History => type.Options.Fold is null ? null : type;
+
+    public override bool IsComputed => History is not null;
+
+    public override string NextVersion => IsComputed
+        ? $".Version({Version + 1}) to redis.Record<{Type.Name}>"
+        : $".Version({Version + 1}){UpcastFrom(Version)}";
+
+    public override JsonTypeInfo? JsonOf(int version) => type.SchemaOf(version)?.Json;
+
+    public override string UpcastFrom(int version) => $".Upcast<OldClass>({version}, old => ...) to redis.Record<{Type.Name}>";
+
+    public override async Task<bool> MayMeetAsync(int version, CancellationToken cancellationToken)
+    {
+        if (kind == ValueKind.Signal)
+        {
+            // No migration converts the signals that sagas keep.
+            return version == Version || type.IsAwaitedSignal;
+        }
+
+        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        return catalogs.Exists(catalog => catalog.MayHaveVersion(version));
+    }
+
+    public override Task<List<Reading>> SampleAsync(RecordSample sample, CancellationToken cancellationToken)
+    {
+        return kind == ValueKind.Signal
+            ? Task.FromResult<List<Reading>>([])
+            : sample.ExamineAsync(type, RecordsAtOnce, record => Task.FromResult(Read(record)), cancellationToken);
+    }
+
+    private Reading Read(SampledRecord record)
+    {
+        if (record.Stored.Version > Version || type.NeedsReplay(record.Stored))
+        {
+            return Reading.Irrelevant;
+        }
+
+        try
+        {
+            type.Read(record.Key, record.Stored);
+            return type.HasUnknownProperties(record.Stored) ? Reading.Partial : Reading.Whole;
+        }
+        catch (InvalidDataException e) when (RecordSample.IsCausedByRecord(e))
+        {
+            return Reading.Failed;
+        }
+    }
+}
