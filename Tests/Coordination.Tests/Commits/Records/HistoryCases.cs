@@ -308,7 +308,7 @@ public abstract class HistoryCases : TestHosts
 
     public sealed record CountingAccount(long Balance, int Count = 0);
 
-    public sealed record CreditedWithFee(string AccountId, long Amount, long Fee = 0);
+    public sealed record CreditedWithFee(string AccountId, long Amount = 1, long Fee = 0);
 
     /// <summary>Makes the first transaction run again under its lock, and delays that commit until the next one is sent.</summary>
     private sealed class SlowAppend
