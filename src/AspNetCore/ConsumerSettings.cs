@@ -26,7 +26,15 @@ internal sealed class ConsumerSettings(
     {
         foreach (var path in PathsOf(name ?? "").Prepend(Section))
         {
+            // The binder also sets each property that has no setting, which would make the default count as configured.
+            var concurrency = options.ConfiguredConcurrency;
+            var effective = options.MaxConcurrency;
             KnownSettings.Bind(configuration, path, options);
+            var hasSetting = !string.IsNullOrWhiteSpace(configuration[$"{path}:{nameof(options.MaxConcurrency)}"]);
+            if (!hasSetting && options.MaxConcurrency == effective)
+            {
+                options.ConfiguredConcurrency = concurrency;
+            }
         }
     }
 }

@@ -92,7 +92,12 @@ public sealed class RedisCoordinationBuilder
         Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IEventHandler<TEvent>
-        => Add<THandler>(new(typeof(TEvent), group, (type, scopes) => new EventHandlerRoute<TEvent, THandler>(type, scopes)), configure);
+    {
+        var isTransaction = typeof(THandler).IsAssignableTo(typeof(ITransactionalHandler<TEvent>));
+        var hasGiveUpHandler = typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<TEvent>));
+        HandlerRegistration handler = new(typeof(TEvent), group, (type, scopes) => new EventHandlerRoute<TEvent, THandler>(type, scopes));
+        return Add<THandler>(handler with { ChangesOnlyRedis = isTransaction && !hasGiveUpHandler }, configure);
+    }
 
     /// <summary>
     /// Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.

@@ -8,6 +8,10 @@ namespace AspireRedis.Coordination;
 public class ConsumerGroupOptions
 {
     private const int MaxCount = 10_000;
+    private const int UsualConcurrency = 8;
+
+    // Such handlers mostly wait for the disk and the replicas, and their commits travel together.
+    private const int ConcurrencyOfTransactions = 64;
 
     /// <summary>Gets or sets the name of the group, which comes from <c>AddHandler</c>.</summary>
     internal string Group { get; set; } = "";
@@ -31,10 +35,15 @@ public class ConsumerGroupOptions
     public TimeSpan BatchDelay { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum number of handlers that run concurrently in this instance, across all partitions. Default 8, at most
-    /// 10,000.
+    /// Gets or sets the maximum number of handlers that run concurrently in this instance, across all partitions, up to 10,000.
+    /// The default is 64 if each handler of the group is an <see cref="ITransactionalHandler{T}"/>, and none is an
+    /// <see cref="IGiveUpHandler{T}"/>. Otherwise, it is 8.
     /// </summary>
-    public int MaxConcurrency { get; set; } = 8;
+    public int MaxConcurrency
+    {
+        get => ConfiguredConcurrency ?? (ChangesOnlyRedis ? ConcurrencyOfTransactions : UsualConcurrency);
+        set => ConfiguredConcurrency = value;
+    }
 
     /// <summary>
     /// Gets or sets the maximum number of handlers that run concurrently in all instances and for all streams of the group, up to 100,000.
@@ -51,8 +60,8 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets the maximum number of handlers that run concurrently for one fairness key in all instances and streams, up to
-    /// 10,000. The default is null, which means a quarter of <see cref="MaxConcurrency"/> or, if it is lower, of
-    /// <see cref="MaxGroupConcurrency"/>, and at least 1.
+    /// 10,000. The default is null, which means 2, or a quarter of <see cref="MaxConcurrency"/> if you set that. It is then
+    /// at most a quarter of <see cref="MaxGroupConcurrency"/>, and at least 1.
     /// </summary>
     public int? MaxKeyConcurrency { get; set; }
 
@@ -124,6 +133,12 @@ public class ConsumerGroupOptions
     /// </summary>
     internal bool DeleteHandled { get; set; }
 
+    /// <summary>Gets or sets the <see cref="MaxConcurrency"/> that the application has chosen; null for the default.</summary>
+    internal int? ConfiguredConcurrency { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether each handler of the group is only a transaction.</summary>
+    internal bool ChangesOnlyRedis { get; set; }
+
     /// <summary>Gets the number of crashes after which an event gets its last try; null to derive it from MaxDeliveries.</summary>
     internal int? CrashesBeforeLastTry { get; init; }
 
@@ -153,7 +168,7 @@ public class ConsumerGroupOptions
         }
     }
 
-    private int EffectiveConcurrency => Math.Min(MaxConcurrency, MaxGroupConcurrency ?? MaxConcurrency);
+    private int EffectiveConcurrency => Math.Min(ConfiguredConcurrency ?? UsualConcurrency, MaxGroupConcurrency ?? int.MaxValue);
 
     internal TimeSpan KeyInterval => MaxKeyRate is { } rate ? TimeSpan.FromSeconds(1 / rate) : TimeSpan.Zero;
 

@@ -13,6 +13,9 @@ internal sealed record HandlerRegistration(
     /// <summary>Gets the class of the application's handler; null for the library's own, whose groups any service may run.</summary>
     public Type? Class { get; init; }
 
+    /// <summary>Gets a value indicating whether the handler is a transaction, and has no give-up handler that could do more.</summary>
+    public bool ChangesOnlyRedis { get; init; }
+
     /// <summary>Gets a value indicating whether a later release reports the work that it leaves in the group.</summary>
     public bool ReportsStrandedWork { get; init; }
 }
@@ -46,6 +49,7 @@ internal sealed class ConsumerGroupService : ConsumerService
         {
             var options = optionsOf(group.Key);
             options.Group = group.Key;
+            options.ChangesOnlyRedis = group.All(handler => handler.ChangesOnlyRedis);
             options.SkippedNames.UnionWith(options.SkippedTypes.Select(events.SkippedNameOf));
             options.Validate();
 
