@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
@@ -30,6 +29,8 @@ internal sealed partial class EventEncoding
     /// </summary>
     private const int MaxReadableFields = 500;
 
+    private const int MaxLengthOnStack = 128;
+
     // System.Text.Json does not distinguish these types from strings, but their JSON is usually a number, an object or an array.
     private static readonly HashSet<Type> s_json =
     [
@@ -42,6 +43,7 @@ internal sealed partial class EventEncoding
     private readonly HashSet<string> _subtypes = [""];
     private readonly JsonTypeInfo _json;
     private readonly Dictionary<string, Property> _properties;
+    private readonly Dictionary<string, Property>.AlternateLookup<ReadOnlySpan<char>> _propertiesBySpan;
     private readonly PlainBinding? _plain;
     private readonly Lazy<EnumMembers> _enums;
 
@@ -74,8 +76,9 @@ internal sealed partial class EventEncoding
 
         _properties = json.Properties
             .Where(property => !property.IsExtensionData)
-            .Select(property => new Property(property.Name, StreamFields.Raw(property.Name), FormOf(property.PropertyType)))
+            .Select((property, position) => new Property(property.Name, position, FormOf(property.PropertyType)))
             .ToDictionary(property => property.Name);
+        _propertiesBySpan = _properties.GetAlternateLookup<ReadOnlySpan<char>>();
     }
 
     /// <summary>Specifies how a property is written as text.</summary>
@@ -127,11 +130,11 @@ internal sealed partial class EventEncoding
         var jsonProperties = ReadJsonField(fields);
         Dictionary<string, NameValueEntry>? bound = null;
         string? writing = null;
-        var buffer = new ArrayBufferWriter<byte>();
+        using var scratch = JsonScratch.Rent();
         try
         {
             bound = isOwn ? null : _plain?.Bind(fields, jsonProperties);
-            using var writer = new Utf8JsonWriter(buffer);
+            var writer = scratch.Writer;
             writer.WriteStartObject();
 
             // The properties in StreamFields.Json come first. The field may include the type discriminator of a derived type, which
@@ -142,31 +145,31 @@ internal sealed partial class EventEncoding
                 property.WriteTo(writer);
             }
 
-            foreach (var property in _properties.Values)
+            if (bound is null)
             {
-                writing = property.Name;
-                var text = bound is null ? StreamFields.Find(fields, property.Raw) : bound.GetValueOrDefault(property.Name).Value;
-                WriteReadable(writer, property, text);
+                WriteFields(writer, fields, unknown);
+            }
+            else
+            {
+                WriteBound(writer, bound, ref writing);
             }
 
-            writing = null;
             writer.WriteEndObject();
             writer.Flush();
             if (!isOwn)
             {
-                PlainValues.Check(buffer.WrittenMemory, _json);
+                PlainValues.Check(scratch.Written, _json);
             }
 
-            var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json)
+            var value = JsonSerializer.Deserialize(scratch.Written.Span, _json)
                 ?? throw new StreamDecodeException($"'{_eventType}' is empty");
-            unknown?.Examine(fields, _properties.ContainsKey);
-            unknown?.Examine(buffer.WrittenSpan, JsonSerializer.SerializeToUtf8Bytes(value, _json));
+            unknown?.Examine(scratch.Written.Span, JsonSerializer.SerializeToUtf8Bytes(value, _json));
             return value;
         }
         catch (Exception e) when (IsInvalidData(e))
         {
             // In another program's entry, an unknown name is more likely a mistake than a new member.
-            if (isOwn && _enums.Value.FindNew(buffer.WrittenSpan) is { } member)
+            if (isOwn && _enums.Value.FindNew(scratch.Written.Span) is { } member)
             {
                 throw new StreamDecodeException($"'{_eventType}' has the unknown enum member '{member.Name}': {e.Message}")
                 {
@@ -236,6 +239,45 @@ internal sealed partial class EventEncoding
         return Utf8.IsValid(text) ? text : throw new FormatException("the text is not UTF-8");
     }
 
+    /// <summary>Writes the fields that are properties, in one pass. If several fields have one name, the first one counts.</summary>
+    private void WriteFields(Utf8JsonWriter writer, NameValueEntry[] fields, UnknownFields? unknown)
+    {
+        Span<char> shortName = stackalloc char[MaxLengthOnStack];
+        var isWritten = _properties.Count <= MaxLengthOnStack ? stackalloc bool[_properties.Count] : new bool[_properties.Count];
+        foreach (var field in fields)
+        {
+            var raw = ((ReadOnlyMemory<byte>)field.Name).Span;
+            var isShort = Encoding.UTF8.TryGetChars(raw, shortName, out var length);
+            var name = isShort ? shortName[..length] : Encoding.UTF8.GetString(raw).AsSpan();
+            if (StreamFields.IsMetadata(name))
+            {
+                continue;
+            }
+
+            if (!_propertiesBySpan.TryGetValue(name, out var property))
+            {
+                unknown?.AddField(name);
+            }
+            else if (!isWritten[property.Position])
+            {
+                isWritten[property.Position] = true;
+                WriteReadable(writer, property, field.Value);
+            }
+        }
+    }
+
+    /// <summary>Writes the fields of another program. After a failure, <paramref name="writing"/> is the name of the property.</summary>
+    private void WriteBound(Utf8JsonWriter writer, Dictionary<string, NameValueEntry> bound, ref string? writing)
+    {
+        foreach (var property in _properties.Values)
+        {
+            writing = property.Name;
+            WriteReadable(writer, property, bound.GetValueOrDefault(property.Name).Value);
+        }
+
+        writing = null;
+    }
+
     /// <summary>Returns the properties in the field <see cref="StreamFields.Json"/>.</summary>
     private JsonProperty[] ReadJsonField(NameValueEntry[] fields)
     {
@@ -292,7 +334,7 @@ internal sealed partial class EventEncoding
             return;
         }
 
-        writer.WritePropertyName(property.Name);
+        writer.WritePropertyName(property.Encoded);
         var text = Utf8Of(field);
         if (IsString(property.Form, text))
         {
@@ -337,5 +379,10 @@ internal sealed partial class EventEncoding
         return _json.Options.GetTypeInfo(type) is { Kind: JsonTypeInfoKind.None, Converter: not IUnionConverter } ? Form.Text : Form.Json;
     }
 
-    private sealed record Property(string Name, RedisValue Raw, Form Form);
+    private sealed record Property(string Name, int Position, Form Form)
+    {
+        public RedisValue Raw { get; } = StreamFields.Raw(Name);
+
+        public JsonEncodedText Encoded { get; } = JsonEncodedText.Encode(Name);
+    }
 }

@@ -69,6 +69,9 @@ internal sealed class EventType
     /// <summary>Gets the keys of the baggage that the events store. ASP.NET Core accepts baggage from any visitor.</summary>
     public ICollection<string> BaggageKeys { get; init; } = [];
 
+    /// <summary>Gets a value indicating whether no code can change an event, so that several functions may share one object.</summary>
+    public bool IsImmutable => Immutability.IsImmutable(_schema.Json);
+
     public bool HasFairnessKey => _fairnessKeyOf is not null;
 
     /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>

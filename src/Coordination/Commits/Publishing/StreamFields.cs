@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using System.Collections.ObjectModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
@@ -124,7 +125,9 @@ internal static partial class StreamFields
         }
     }
 
-    internal static bool IsMetadata(string name)
+    internal static bool IsMetadata(string name) => IsMetadata(name.AsSpan());
+
+    internal static bool IsMetadata(ReadOnlySpan<char> name)
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
             or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry;
@@ -253,8 +256,16 @@ internal static partial class StreamFields
     /// </summary>
     internal static DateTimeOffset OccurredAtOf(string entryId, NameValueEntry[] fields)
     {
+        // The library's own format is much faster to parse than those of other programs.
+        var field = Find(fields, RawOccurredAt);
+        var utf8 = ((ReadOnlyMemory<byte>)field).Span;
+        if (utf8 is [.., (byte)'Z'] && Utf8Parser.TryParse(utf8, out DateTimeOffset own, out var length, 'O') && length == utf8.Length)
+        {
+            return own;
+        }
+
         // On its own, TryParse would read 02.01.2027 as 1 February.
-        var text = Find(fields, RawOccurredAt).ToString().Trim();
+        var text = field.ToString().Trim();
         var isKnown = DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var at);
         return isKnown && IsoTime().IsMatch(text) ? at : AppendedAt(entryId);
     }

@@ -1,26 +1,15 @@
 using System.Text.Json.Nodes;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Detects that entries have more data than the classes of their events could take.</summary>
 internal sealed class UnknownFields
 {
-    /// <summary>Gets or sets a sentence about the first property that a class has ignored; null if there was none.</summary>
-    public string? First { get; set; }
+    /// <summary>Gets a sentence about the first property that a class has ignored; null if there was none.</summary>
+    public string? First { get; private set; }
 
     /// <summary>Notes a field that is neither metadata nor a property.</summary>
-    public void Examine(NameValueEntry[] fields, Func<string, bool> isProperty)
-    {
-        foreach (var field in fields)
-        {
-            var name = field.Name.ToString();
-            if (!StreamFields.IsMetadata(name) && !isProperty(name))
-            {
-                First ??= $"This code does not know its field '{name}'.";
-            }
-        }
-    }
+    public void AddField(ReadOnlySpan<char> name) => First ??= $"This code does not know its field '{name}'.";
 
     /// <summary>Notes a property that a copy lacks.</summary>
     /// <param name="stored">The JSON of the event.</param>

@@ -13,6 +13,7 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
     // The time at which the running function of each record was called.
     private readonly ConcurrentDictionary<string, long> _calls = [];
     private readonly ConcurrentDictionary<string, bool> _loggedEvents = [];
+    private readonly bool _areEventsImmutable = source.EventTypes.Values.All(type => type.IsImmutable);
     private readonly byte[]? _emptyRow = declared.EmptyRow is null ? null : rows.Serialize(declared.EmptyRow);
 
     /// <summary>Returns the changes of rows that an event causes.</summary>
@@ -23,8 +24,9 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
     public List<RowChange> ChangesOf(EncodedEvent encoded, BuildPhase phase, bool isDeleted)
     {
         var id = encoded.RecordId;
-        var unused = encoded.Decode(source.EventTypes);
-        var happened = unused.Event;
+        var first = encoded.Decode(source.EventTypes);
+        var unused = first;
+        var happened = first.Event;
         if (happened is UnknownEvent unknown)
         {
             Skip(unknown.TypeName, blocksBuild: phase != BuildPhase.Ready && !isDeleted);
@@ -37,9 +39,9 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
             matching.RemoveAll(rule => rule.HasOwnRow);
         }
 
-        if (_emptyRow is null && matching is [var first, ..])
+        if (_emptyRow is null && matching is [var firstRule, ..])
         {
-            return [new RowChange(id, TagOf(first, id), encoded.Version, row => StartOrChange(matching, row, id, TakeCopy))];
+            return [new RowChange(id, TagOf(firstRule, id), encoded.Version, row => StartOrChange(matching, row, id, TakeCopy))];
         }
 
         List<RowChange> changes = [];
@@ -53,8 +55,12 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
 
         return changes;
 
-        // A function may change the event, or put a part of it into a row that later events change.
-        HistoryEntry TakeCopy() => Interlocked.Exchange(ref unused, null) ?? encoded.Decode(source.EventTypes);
+        // A function may change a mutable event, or put a part of it into a row that later events change.
+        HistoryEntry TakeCopy()
+        {
+            var available = _areEventsImmutable ? first : Interlocked.Exchange(ref unused, null);
+            return available ?? encoded.Decode(source.EventTypes);
+        }
     }
 
     private void Skip(string eventName, bool blocksBuild)
