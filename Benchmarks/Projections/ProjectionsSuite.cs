@@ -45,6 +45,7 @@ internal sealed class ProjectionsSuite(Selection selection) : ISuite
         {
             await CompareAsync("build.tickets", "events/s", store => BuildAsync(store.BuildTicketRowsAsync, s_tickets.Count));
             await CompareAsync("build.sums", "events/s", store => BuildAsync(store.BuildTeamRowsAsync, s_teams.Count));
+            results.Add(new("projection.build.start.ms", Statistics.Median(ours.Starts), "ms"));
         }
 
         if (selection.Includes("replay"))

@@ -6,11 +6,14 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Benchmarks.Projections;
 
-/// <summary>Each build runs in a new host, with a new version. Its duration includes the start of that host.</summary>
+/// <summary>Each build runs in a new host, with a new version. As for Marten, its duration excludes the start of that host.</summary>
 internal sealed class RedisTickets(string connectionString, IHost writer, List<string> ticketIds, List<string> teamIds) : ITicketStore
 {
     private readonly IRedisStore _store = StoreOf(writer);
     private int _version;
+
+    /// <summary>Gets the milliseconds that the host of each build has needed for its start, including the release check.</summary>
+    public List<double> Starts { get; } = [];
 
     public static async Task<RedisTickets> StartAsync(string connectionString, List<string> ticketIds, List<string> teamIds)
         => new(connectionString, await StartHostAsync(connectionString, _ => { }), ticketIds, teamIds);
@@ -110,8 +113,10 @@ internal sealed class RedisTickets(string connectionString, IHost writer, List<s
     {
         var start = Stopwatch.GetTimestamp();
         using var host = await StartHostAsync(connectionString, addProjection);
+        var started = Stopwatch.GetTimestamp();
         await UntilBuiltAsync(host);
-        var duration = Stopwatch.GetElapsedTime(start);
+        var duration = Stopwatch.GetElapsedTime(started);
+        Starts.Add(Stopwatch.GetElapsedTime(start, started).TotalMilliseconds);
 
         var rows = await Task.WhenAll(ids.Select(id => StoreOf(host).GetAsync<TRow>(id)));
         await host.StopAsync();

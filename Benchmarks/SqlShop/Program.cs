@@ -21,6 +21,7 @@ var role = args[0];
     "orders-redis" => ((_, _) => { }, TwinOrders.Map),
     "notifications-redis" => ((_, _) => { }, _ => { }),
     "chain" => (Chain.Configure, Chain.Map),
+    "drain" => (Drain.Configure, Drain.Map),
     "outbox-local" => (Outbox.ConfigureLocalQueue, Outbox.MapWolverine),
     "outbox-postgres" => (Outbox.ConfigurePostgresQueue, Outbox.MapWolverine),
     "outbox-rabbitmq" => (Outbox.ConfigureRabbitMq, Outbox.MapWolverine),

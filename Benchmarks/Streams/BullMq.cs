@@ -27,6 +27,16 @@ internal static class BullMq
             return new PeerResult(rate, [.. times.Skip(warmUp)]);
         });
 
+    /// <summary>Returns the jobs per second of each round after a warm-up, with the work of <see cref="CommittingDrain"/>.</summary>
+    /// <returns>null if npm packages cannot be installed on this machine.</returns>
+    public static Task<double[]?> RunCommittingAsync(int port, int jobs, int rounds)
+        => WithPackagesAsync(async folder =>
+        {
+            var output = await NodeAsync(folder, "commit", port, jobs, rounds, CommittingDrain.Concurrency, CommittingDrain.Accounts);
+            Console.WriteLine($"  bullmq drain of {jobs:N0} with a write each: {output.Trim()}");
+            return JsonSerializer.Deserialize<double[]>(output)!;
+        });
+
     /// <summary>
     /// Returns how many milliseconds late delayed jobs start, and the result of <paramref name="measureIdle"/>, which runs while a worker
     /// waits for a job. Returns null if npm packages cannot be installed on this machine.

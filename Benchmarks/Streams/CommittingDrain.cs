@@ -8,9 +8,13 @@ namespace AspireRedis.Benchmarks.Streams;
 /// <summary>Measures how quickly a group with default options handles a backlog, if its handler changes a record for each event.</summary>
 internal static class CommittingDrain
 {
+    public const int Accounts = 1000;
+
+    /// <summary>The default of a group with a transactional handler, which the peers get too.</summary>
+    public const int Concurrency = 64;
+
     private const string Stream = "events:charged";
     private const string Group = "balances";
-    private const int Accounts = 1000;
 
     /// <summary>Returns the median of the events per second. The first round is a warm-up, and does not count.</summary>
     public static async Task<double> RunAsync(string connectionString, int backlog, int rounds)
@@ -69,14 +73,12 @@ internal static class CommittingDrain
     [RedisName("balance")]
     private sealed record Balance(long Charges);
 
-    private sealed class BalanceHandler : IEventHandler<Charged>
+    private sealed class BalanceHandler : ITransactionalHandler<Charged>
     {
-        public Task HandleAsync(Charged message, EventContext context, CancellationToken cancellationToken) => context.CommitAsync(
-            async tx =>
-            {
-                var balance = await tx.GetAsync<Balance>(message.AccountId);
-                tx.Set(message.AccountId, new Balance((balance?.Charges ?? 0) + 1));
-            },
-            cancellationToken);
+        public async Task HandleAsync(Charged message, IRedisTransaction tx, EventContext context)
+        {
+            var balance = await tx.GetAsync<Balance>(message.AccountId);
+            tx.Set(message.AccountId, new Balance((balance?.Charges ?? 0) + 1));
+        }
     }
 }

@@ -1,10 +1,13 @@
 // Measures BullMQ, a popular work queue for Node.js on Redis. Prints one line of JSON.
 //   node bullmq.mjs drain PORT JOBS       measures the jobs per second of one process with a worker that does nothing
+//   node bullmq.mjs commit PORT JOBS ROUNDS CONCURRENCY ACCOUNTS
+//                                         measures the same for several rounds, with a worker that increments a counter
 //   node bullmq.mjs work PORT JOBS        prints "ready", then measures the milliseconds from add to handler
 //   node bullmq.mjs add PORT JOBS RATE    adds jobs for the command "work", at a rate per second
 //   node bullmq.mjs delayed PORT JOBS     measures how many milliseconds late the jobs start, with a delay of 1 s
 //   node bullmq.mjs idle PORT 1           prints "ready", then waits for a job that is due in an hour
 import { Queue, Worker } from 'bullmq';
+import Redis from 'ioredis';
 
 const [mode, port, jobs, rate] = [process.argv[2], ...process.argv.slice(3).map(Number)];
 const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null };
@@ -36,21 +39,36 @@ function handled(name, concurrency, onJob) {
   return { worker, all };
 }
 
-if (mode === 'drain') {
+// Returns the jobs per second.
+async function drain(concurrency, onJob) {
   const queue = new Queue('drain', { connection });
   for (let n = 0; n < jobs; n += 1000) {
     const length = Math.min(1000, jobs - n);
     await queue.addBulk(Array.from({ length }, (_, i) => ({ name: 'e', data: event(n + i), opts: options })));
   }
-  const { worker, all } = handled('drain', 100, () => {});
+  const { worker, all } = handled('drain', concurrency, onJob);
   await worker.waitUntilReady();
   const start = process.hrtime.bigint();
   worker.run();
   await all;
   const seconds = Number(process.hrtime.bigint() - start) / 1e9;
-  console.log(JSON.stringify(jobs / seconds));
   await worker.close();
   await queue.close();
+  return jobs / seconds;
+}
+
+if (mode === 'drain') {
+  console.log(JSON.stringify(await drain(100, () => {})));
+} else if (mode === 'commit') {
+  const [rounds, concurrency, accounts] = process.argv.slice(5).map(Number);
+  const redis = new Redis({ ...connection, enableAutoPipelining: true });
+  const charge = job => redis.hincrby(`peer-balance:${Number(job.id) % accounts}`, 'charges', 1);
+  await drain(concurrency, charge);
+  const rates = [];
+  for (let round = 0; round < rounds; round++) {
+    rates.push(Math.round(await drain(concurrency, charge)));
+  }
+  console.log(JSON.stringify(rates));
 } else if (mode === 'work') {
   const times = [];
   const { worker, all } = handled('delivery', 8, job => {
