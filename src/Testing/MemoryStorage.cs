@@ -218,6 +218,15 @@ internal sealed class MemoryStorage(
             }
         }
 
+        foreach (var claim in commit.Claims)
+        {
+            var version = state.ValueOf(claim.Key).Version;
+            if (version != claim.Version && version != claim.Owners.Version)
+            {
+                yield return claim.Key;
+            }
+        }
+
         foreach (var name in commit.FreeLocks)
         {
             if (state.Leases.Of(LeaseKeys.Of(name).Lease!).Any())
@@ -266,7 +275,8 @@ internal sealed class MemoryStorage(
     private void Apply(Commit commit)
     {
         state.Publishers.Add(events);
-        foreach (var change in commit.Writes.Values.Concat(commit.Changes))
+        var claims = commit.Claims.Select(claim => claim.Write).OfType<Change>();
+        foreach (var change in claims.Concat(commit.Writes.Values).Concat(commit.Changes))
         {
             EffectOf(change).Invoke();
         }

@@ -23,7 +23,8 @@ internal sealed record NameOwner(string Service, string Class)
 /// <param name="Owner">The service that has made the change, and its class.</param>
 internal sealed record NameUse(NameKind Kind, string Name, PartitionLayout Layout, NameOwner Owner)
 {
-    /// <summary>Gets the key of the list of owners. Each Redis user that may write the records or publish the event may write it.</summary>
+    /// <summary>Gets the key of the list of owners, which is in the first partition.</summary>
+    /// <remarks>Each Redis user that may write the records or publish the event may write this key and its copies.</remarks>
     public string ListKey => Kind switch
     {
         NameKind.Record => ListKeyOfRecords(Layout),
@@ -32,6 +33,10 @@ internal sealed record NameUse(NameKind Kind, string Name, PartitionLayout Layou
     };
 
     public static string ListKeyOfRecords(PartitionLayout layout) => $"{layout.Name}:catalog:{layout.Tags[0]}:owners";
+
+    /// <summary>Returns the key of a list's copy in a partition. For the first partition, that is the list's own key.</summary>
+    public static string KeyOfCopy(string listKey, PartitionLayout layout, string partition)
+        => listKey.Replace(layout.Tags[0], partition, StringComparison.Ordinal);
 
     public string DescribeRefusal(NameOwner other)
     {
@@ -42,8 +47,9 @@ internal sealed record NameUse(NameKind Kind, string Name, PartitionLayout Layou
             _ => "schedules the keyed timers",
         };
         return $"The service {other.Service} {action} '{Name}' with the class [{other.Class}], "
-            + $"but {Owner.Service} uses that name for [{Owner.Class}]. For separate data, give the class another [RedisName]. "
-            + $"If both services mean the same data, add redis.Shares(\"{Name}\").";
+            + $"but {Owner.Service} uses that name for [{Owner.Class}]. Do both services mean the same data? "
+            + $"Then add redis.Shares(\"{Name}\") to {Owner.Service}. "
+            + "Only if the data is unrelated, give the class another [RedisName], because each name has its own data.";
     }
 
     // No group has this key, because the name of a group is escaped.

@@ -40,8 +40,11 @@ internal sealed class Commit
     /// <summary>Gets the partitions of the streams that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
-    /// <summary>Gets the names that the changes use. The transaction claims them before it commits.</summary>
+    /// <summary>Gets the names that the changes use.</summary>
     public List<NameUse> Names { get; } = [];
+
+    /// <summary>Gets the lists of owners that grant the <see cref="Names"/>.</summary>
+    public List<NameClaim> Claims { get; } = [];
 
     /// <summary>Gets the keys of the application's records that were read or written. Each of them has a lock.</summary>
     public HashSet<string> Records { get; } = [];
@@ -55,7 +58,7 @@ internal sealed class Commit
     /// <summary>Gets the keys that must have no time to live.</summary>
     public List<string> KeysWithoutExpiry { get; } = [];
 
-    public bool HasChanges => Writes.Count + Changes.Count > 0;
+    public bool HasChanges => Writes.Count + Changes.Count > 0 || Claims.Exists(static claim => claim.Write is not null);
 
     /// <summary>
     /// Gets or sets a value indicating whether the changes are the caller's actual work, and not a stored refusal or a repeatable write.

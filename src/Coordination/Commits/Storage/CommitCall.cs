@@ -39,7 +39,7 @@ internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
             return new CommitOutcome.LostLease(commit.Leases[failed[0]]);
         }
 
-        Address[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
+        Address[] checkedNames = [.. commit.Reads.Keys, .. commit.Claims.Select(claim => claim.Key), .. commit.FreeLocks];
         var firstExpiryCheck = leases.Count + checkedNames.Length;
         if (failed[0] >= firstExpiryCheck)
         {
@@ -63,6 +63,12 @@ internal sealed class CommitCall(Commit commit, List<QueuedLease> leases)
         foreach (var address in commit.Reads.Keys)
         {
             bytes += BytesPerOperation + address.Key.Length;
+        }
+
+        foreach (var claim in commit.Claims)
+        {
+            bytes += BytesPerOperation + claim.Key.Length;
+            bytes += claim.Write is null ? 0 : Measure(claim.Write);
         }
 
         foreach (var write in commit.Writes.Values)

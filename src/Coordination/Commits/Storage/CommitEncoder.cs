@@ -23,6 +23,8 @@ internal sealed class CommitEncoder
         AddKey(receipt);
         calls.ForEach(AddSmallRecords);
         Arguments.Add(_positions.Count);
+        calls.ForEach(AddClaims);
+        Arguments.Add(_positions.Count);
         calls.ForEach(AddLocks);
         Arguments.Add(_positions.Count);
         Arguments.Add(channelPrefix + StreamKeys.ChannelOf(""));
@@ -70,6 +72,14 @@ internal sealed class CommitEncoder
         }
     }
 
+    private void AddClaims(CommitCall call)
+    {
+        foreach (var claim in call.Commit.Claims)
+        {
+            AddKey(claim.Key);
+        }
+    }
+
     private void AddLocks(CommitCall call)
     {
         foreach (var (lease, queue) in call.FreeLocks)
@@ -83,7 +93,7 @@ internal sealed class CommitEncoder
     private void WriteConditions(CommitCall call)
     {
         var commit = call.Commit;
-        _pack.BeginArray(call.Leases.Count + commit.Reads.Count + call.FreeLocks.Count + commit.KeysWithoutExpiry.Count);
+        _pack.BeginArray(call.Leases.Count + commit.Reads.Count + commit.Claims.Count + call.FreeLocks.Count + commit.KeysWithoutExpiry.Count);
         foreach (var lease in call.Leases)
         {
             Write("holds", [lease.Key], lease.Holder);
@@ -92,6 +102,11 @@ internal sealed class CommitEncoder
         foreach (var (address, version) in commit.Reads)
         {
             WriteCheck(address, version);
+        }
+
+        foreach (var claim in commit.Claims)
+        {
+            Write("unchanged", [claim.Key], claim.Version, claim.Owners.Version);
         }
 
         foreach (var (lease, queue) in call.FreeLocks)
@@ -116,6 +131,11 @@ internal sealed class CommitEncoder
     {
         var header = _pack.BeginArray();
         var count = 0;
+        foreach (var claim in commit.Claims)
+        {
+            count += claim.Write is null ? 0 : WriteValue(claim.Write);
+        }
+
         foreach (var write in commit.Writes.Values)
         {
             count += WriteValue(write);

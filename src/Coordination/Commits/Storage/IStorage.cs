@@ -74,6 +74,12 @@ internal interface IStorage
     /// <summary>Returns the key of a lease that a commit can check; null for any other lease.</summary>
     string? KeyOf(ILease lease);
 
+    /// <summary>Returns true if one primary has both keys, so that an outage affects both.</summary>
+    bool AreInOneShard(string key, string otherKey) => true;
+
+    /// <summary>Returns true if the shard of a key is in a cluster, and this instance currently cannot connect to it.</summary>
+    bool IsDisconnected(string key) => false;
+
     /// <summary>Returns true if an outage of this storage has caused an exception. Another Redis does not count.</summary>
     bool IsOwnOutage(Exception failure);
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -128,6 +129,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public string? KeyOf(ILease lease) => QueuedLease.Of(lease, deployment)?.Key;
 
+    public bool AreInOneShard(string key, string otherKey) => deployment.PrimaryOf(key) == deployment.PrimaryOf(otherKey);
+
+    public bool IsDisconnected(string key)
+        => deployment.PrimaryOf(key).Source is ClusterShard { Route.Connection.IsConnected: false };
+
     public bool IsOwnOutage(Exception failure) => RedisFailure.IsOutageOf(failure, deployment.HasPrimary);
 
     private static StoredValue Parse(string key, byte[]? text)
@@ -200,7 +206,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     private async ValueTask<bool> NeedsNoCheckAsync(Commit commit)
     {
         var hasLocks = commit.Leases.Count + commit.FreeLocks.Count > 0;
-        if (commit.HasChanges || hasLocks || commit.Reads.Count > 1 || commit.HasAssumedReads)
+        if (commit.HasChanges || hasLocks || commit.Reads.Count > 1 || commit.HasAssumedReads || commit.Claims.Count > 0)
         {
             return false;
         }

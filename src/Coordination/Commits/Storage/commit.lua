@@ -1,9 +1,10 @@
 #!lua
 -- Commits transactions, one after another. Either all operations of a commit take effect, or none. Redis does not undo half a script, so
 -- every check of a commit precedes its first write, including the checks of key types and permissions.
--- KEYS: the receipt, the small records that are checked, the locks that must be free, and all other keys. Each key appears once.
--- ARGV: the call's sequence number (0 if it needs no receipt), ms to keep the receipt, the positions in KEYS of the last small record and
--- of the last lock, and the prefix of the channels that wake consumers. Then for each commit, its conditions and its changes in
+-- KEYS: the receipt, the small records that are checked, the lists of owners, the locks that must be free, and all other keys. Each key
+-- appears once.
+-- ARGV: the call's sequence number (0 if it needs no receipt), ms to keep the receipt, the positions in KEYS of the last small record, the
+-- last list and the last lock, and the prefix of the channels that wake consumers. Then for each commit, its conditions and its changes in
 -- MessagePack. Each of these operations is a list: a name, the positions of its keys, and its arguments. A name in capitals is a Redis
 -- command.
 -- Returns a line for each commit: '' if it was applied, the numbers of the operations whose check has failed, or '-' and an error.
@@ -29,8 +30,8 @@ local VERSION_LENGTH = 16
 local KEY_TYPES = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
 -- A Lua function accepts fewer than 8,000 arguments.
 local MAX_ARGUMENTS = 7990
-local FIRST_COMMIT = 6
-local last_record, last_lock, wake_prefix = tonumber(ARGV[3]), tonumber(ARGV[4]), ARGV[5]
+local FIRST_COMMIT = 7
+local last_record, last_list, last_lock, wake_prefix = tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5]), ARGV[6]
 
 -- Commits of one call often use the same keys, so these variables keep the results of earlier reads.
 local versions, holders, first_timers, allowed, checked_types = {}, {}, {}, {}, {}
@@ -53,9 +54,10 @@ function conditions.free(key, queue)
   return are_all_locks_free or redis.call('EXISTS', key, KEYS[queue]) == 0
 end
 
-function conditions.unchanged(key, version)
+-- Only a list of owners has a second version. See NameClaim.cs.
+function conditions.unchanged(key, version, second_version)
   versions[key] = versions[key] or redis.call('GETRANGE', key, 0, VERSION_LENGTH - 1)
-  return versions[key] == version
+  return versions[key] == version or versions[key] == second_version
 end
 
 function conditions.persistent(key)
@@ -85,10 +87,12 @@ local function read_together(command, from, to)
   return redis.call(command, unpack(KEYS, from, to))
 end
 
--- Reads the small records and the locks of all commits, with one command for each kind.
+-- Reads the small records and the lists of owners of all commits with one command, and the locks with another.
 local function prefetch()
-  for i, value in ipairs(read_together('MGET', 2, last_record) or {}) do versions[KEYS[1 + i]] = version_of(value) end
-  are_all_locks_free = read_together('EXISTS', last_record + 1, last_lock) == 0
+  -- One ACL selector must allow all keys of a command, and the lists of events belong to another selector than the records.
+  local values = read_together('MGET', 2, last_list) or read_together('MGET', 2, last_record) or {}
+  for i, value in ipairs(values) do versions[KEYS[1 + i]] = version_of(value) end
+  are_all_locks_free = read_together('EXISTS', last_list + 1, last_lock) == 0
 end
 
 -- Raises an error if the user may not run the command, or if its key has the wrong type.

@@ -1,117 +1,182 @@
 using System.Collections.Concurrent;
-using System.Text;
 using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Keeps two services from taking one name by accident: a service is refused if only other services, with other classes, have used it.
+/// Reads and remembers the owners of names for all transactions of an instance; see <see cref="TransactionNames"/>.
 /// Safe for concurrent use.
 /// </summary>
-/// <remarks>For each name, Redis lists the services and classes that have used it, one pair on each line.</remarks>
+/// <remarks>A remembered list may be outdated. That is safe, because each commit checks its version.</remarks>
 /// <param name="store">The store.</param>
 /// <param name="shared">The names that this service shares on purpose.</param>
 internal sealed class NameOwners(RedisStore store, IReadOnlySet<string> shared)
 {
-    // The commit that uses the name waits for the replicas.
-    private static readonly RedisTransactionOptions s_options = new() { EvenIfFull = true, Durability = Durability.Memory };
+    private static readonly TimeSpan s_repairInterval = TimeSpan.FromMinutes(1);
 
-    // The result of each claim is true if it was granted.
-    private readonly ConcurrentDictionary<NameUse, Task<bool>> _claims = new();
+    // A healthy shard answers in this time. A frozen one must not stall an owner's commits in the other shards.
+    private static readonly TimeSpan s_confirmationTimeout = TimeSpan.FromMilliseconds(250);
+
+    private readonly ConcurrentDictionary<NameUse, UsedName> _names = new();
+    private readonly ConcurrentDictionary<string, OwnerList> _lists = new();
     private readonly ConcurrentDictionary<NameUse, Finding> _refusals = new();
-    private volatile bool _hasSeenOutage;
 
     /// <summary>Gets a finding for each name whose last claim was refused.</summary>
     public IEnumerable<Finding> Refusals => _refusals.Values;
 
-    /// <summary>Lists a service as an owner of a name, unless that is done, or the name is shared.</summary>
-    /// <exception cref="InvalidOperationException">The name belongs to other services.</exception>
-    public async ValueTask ClaimAsync(NameUse use)
+    public bool IsShared(NameUse use) => shared.Contains(use.Name);
+
+    /// <summary>Returns the key of the list that decides.</summary>
+    public string KeyOf(NameUse use) => NameOf(use).Key;
+
+    /// <summary>Returns the key of the list, or of its copy, in a partition.</summary>
+    public string KeyOf(NameUse use, string partition)
     {
-        if (shared.Contains(use.Name))
+        var name = NameOf(use);
+        return name.Copies.GetOrAdd(partition, static (tag, used) => NameUse.KeyOfCopy(used.Key, used.Use.Layout, tag), name);
+    }
+
+    /// <summary>Returns the remembered list at a key if it contains the owner, and the name is not refused; otherwise, null.</summary>
+    public OwnerList? FindGrant(NameUse use, string key)
+    {
+        if (!_lists.TryGetValue(key, out var list) || !list.Contains(use.Owner))
         {
-            return;
+            return null;
         }
 
-        // The list is in the first partition. The commits of the others must neither fail nor keep waiting with its shard.
-        var mayProceedInOutage = use.Layout.Tags.Count > 1;
-        var claim = BeginClaim(use);
-        if (mayProceedInOutage && _hasSeenOutage && !claim.IsCompleted && !_refusals.ContainsKey(use))
+        return _refusals.ContainsKey(use) ? null : list;
+    }
+
+    public async Task<OwnerList> ReadAsync(string key)
+    {
+        var list = OwnerList.Parse(await store.Storage.ReadAsync(key, CancellationToken.None).ConfigureAwait(false));
+        _lists[key] = list;
+        return list;
+    }
+
+    /// <summary>Reads the list that decides, for a commit in another partition.</summary>
+    /// <returns>The list; null if it is in another shard that is unavailable, and this instance has not seen the owner in it.</returns>
+    public async Task<OwnerList?> AskFirstPartitionAsync(NameUse use, string partition)
+    {
+        var key = KeyOf(use);
+        if (store.Storage.AreInOneShard(key, partition))
         {
-            return;
+            return await ReadAsync(key).ConfigureAwait(false);
+        }
+
+        var grant = FindGrant(use, key);
+        if (store.Storage.IsDisconnected(key))
+        {
+            return grant;
         }
 
         try
         {
-            await claim.ConfigureAwait(false);
+            var timeout = grant is null ? Timeout.InfiniteTimeSpan : s_confirmationTimeout;
+            return await ReadAsync(key).Observed().WaitAsync(timeout).ConfigureAwait(false);
         }
-        catch (Exception e) when (mayProceedInOutage && RedisFailure.IsOutage(e))
+        catch (Exception e) when (e is TimeoutException || RedisFailure.IsOutage(e))
         {
-            _hasSeenOutage = true;
+            return grant;
+        }
+    }
+
+    /// <summary>Claims names in their first partition, with a commit that changes nothing else. Claims all of them, or none.</summary>
+    /// <exception cref="InvalidOperationException">A name belongs to other services.</exception>
+    public Task ClaimInFirstPartitionAsync(List<NameUse> uses, Durability? durability)
+    {
+        var options = new RedisTransactionOptions { EvenIfFull = true, Durability = durability };
+        return Background.Start(() => store.RunSystemAsync(UseNamesAsync, options, CancellationToken.None).AsReadAsync());
+
+        Task<bool> UseNamesAsync(Transaction tx)
+        {
+            foreach (var use in uses)
+            {
+                tx.Use(KeyOf(use));
+                tx.UseName(use);
+            }
+
+            return Task.FromResult(true);
+        }
+    }
+
+    /// <summary>Restores a claim that the first partition has lost, while the owner commits only in partitions with a copy.</summary>
+    public void RepairIfDue(NameUse use)
+    {
+        var name = NameOf(use);
+        if (store.Clock.GetElapsedTime(name.RepairedAt) < s_repairInterval)
+        {
+            return;
         }
 
+        name.RepairedAt = store.Clock.GetTimestamp();
+        _ = Background.Start(RepairAsync).Observed();
+
+        async Task<OwnerList> RepairAsync()
+        {
+            var list = await ReadAsync(name.Key).ConfigureAwait(false);
+            if (!list.Contains(use.Owner))
+            {
+                await ClaimInFirstPartitionAsync([use], durability: null).ConfigureAwait(false);
+            }
+
+            return list;
+        }
+    }
+
+    /// <summary>Remembers the lists that a commit has stored, and forgets those that have changed.</summary>
+    public void NoteOutcome(Commit commit, CommitOutcome outcome)
+    {
+        foreach (var claim in commit.Claims)
+        {
+            if (outcome.IsApplied && claim.Write is not null)
+            {
+                _lists[claim.Key] = claim.Owners;
+            }
+            else if (outcome is CommitOutcome.Conflict conflict && conflict.Places.Contains(claim.Key))
+            {
+                _lists.TryRemove(claim.Key, out _);
+            }
+        }
+    }
+
+    /// <summary>Begins the refusal of a name if there is a rival, and ends it otherwise.</summary>
+    /// <exception cref="InvalidOperationException">There is a rival.</exception>
+    public void Decide(NameUse use, NameOwner? rival)
+    {
+        if (rival is null)
+        {
+            _refusals.TryRemove(use, out _);
+            return;
+        }
+
+        var text = use.DescribeRefusal(rival);
+        _refusals[use] = new Finding(FindingSeverity.Warning, "Refused name", $"name:{use.Kind}:{use.Name}", text);
+        throw new InvalidOperationException(text);
+    }
+
+    /// <exception cref="InvalidOperationException">The last claim of the name was refused.</exception>
+    public void ThrowIfRefused(NameUse use)
+    {
         if (_refusals.TryGetValue(use, out var refusal))
         {
             throw new InvalidOperationException(refusal.Text);
         }
     }
 
-    private static List<NameOwner> Parse(StoredValue stored)
+    private UsedName NameOf(NameUse use)
+        => _names.GetOrAdd(use, static (added, clock) => new UsedName(added) { RepairedAt = clock.GetTimestamp() }, store.Clock);
+
+    /// <summary>Keeps the keys of a name, so that no commit has to format them.</summary>
+    private sealed class UsedName(NameUse use)
     {
-        var lines = stored.Value is { } text ? Encoding.UTF8.GetString(text.Span).Split('\n') : [];
-        return [.. lines.Select(line => line.Split('\t')).Select(parts => new NameOwner(parts[0], parts[^1]))];
-    }
+        public NameUse Use { get; } = use;
 
-    /// <returns>The first owner if the name belongs to others; otherwise, null.</returns>
-    private static async Task<NameOwner?> AddOwnerAsync(Transaction tx, NameUse use)
-    {
-        var key = use.ListKey;
-        var owners = Parse(await tx.ReadStoredAsync(key).ConfigureAwait(false));
-        if (owners.Contains(use.Owner))
-        {
-            return null;
-        }
+        public string Key { get; } = use.ListKey;
 
-        if (owners.Count > 0 && !owners.Exists(use.Owner.HasServiceOrClassOf))
-        {
-            return owners[0];
-        }
+        /// <summary>Gets the keys of the copies, by partition.</summary>
+        public ConcurrentDictionary<string, string> Copies { get; } = new();
 
-        var lines = owners.Append(use.Owner).Select(owner => $"{owner.Service}\t{owner.Class}");
-        tx.Write(key, Encoding.UTF8.GetBytes(string.Join('\n', lines)));
-        return null;
-    }
-
-    private Task<bool> BeginClaim(NameUse use)
-    {
-        // A refused claim is repeated, because a new release of the owner may have listed this class since.
-        if (_claims.TryGetValue(use, out var claim) && claim is { IsCompleted: false } or { IsCompletedSuccessfully: true, Result: true })
-        {
-            return claim;
-        }
-
-        claim = Background.Start(() => TryClaimAsync(use).AsReadAsync()).Observed();
-        _claims[use] = claim;
-        return claim;
-    }
-
-    private async Task<bool> TryClaimAsync(NameUse use)
-    {
-        // Earlier versions have listed only the owners of keyed timers. Any service may have used their other names.
-        await store.Storage.EnsureAsync(use.Layout, store: false).ConfigureAwait(false);
-        if (use.Layout.IsOfEarlierVersion && use.Kind != NameKind.KeyedTimer)
-        {
-            return true;
-        }
-
-        var other = await store.RunSystemAsync(tx => AddOwnerAsync(tx, use), s_options, default).ConfigureAwait(false);
-        if (other is null)
-        {
-            _refusals.TryRemove(use, out _);
-            return true;
-        }
-
-        _refusals[use] = new Finding(FindingSeverity.Warning, "Refused name", $"name:{use.Kind}:{use.Name}", use.DescribeRefusal(other));
-        return false;
+        public long RepairedAt { get; set; }
     }
 }

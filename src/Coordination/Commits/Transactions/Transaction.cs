@@ -23,6 +23,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Records = new TransactionRecords(this);
         Indexes = new TransactionIndexes(this);
         Watched = new WatchedObjects(this);
+        Names = new TransactionNames(this);
     }
 
     public RedisStore Store { get; }
@@ -37,6 +38,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public TransactionIndexes Indexes { get; }
 
     public WatchedObjects Watched { get; }
+
+    public TransactionNames Names { get; }
 
     /// <summary>Gets or sets a value indicating whether the function returns a value.</summary>
     public bool HasResult { get; set; } = true;
@@ -286,7 +289,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Watched.ThrowIfChanged();
         }
 
-        await ClaimNamesAsync().ConfigureAwait(false);
+        RequireServiceName();
+        await Names.AddClaimsAsync().ConfigureAwait(false);
         await Records.CompleteAsync().ConfigureAwait(false);
         await Indexes.ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
@@ -306,6 +310,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Commit.Changes.Clear();
             Commit.Layouts.Clear();
             Commit.Names.Clear();
+            Commit.Claims.Clear();
         }
 
         EndSpans(isSent: false);
@@ -378,18 +383,13 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         return type;
     }
 
-    /// <exception cref="InvalidOperationException">The service has no name, or a name belongs to other services.</exception>
-    private async ValueTask ClaimNamesAsync()
+    /// <exception cref="InvalidOperationException">The commit stores data, but the service has no name.</exception>
+    private void RequireServiceName()
     {
         var storesData = Records.Writes.Count + Commit.Writes.Count > 0 || Commit.Changes.Exists(change => change is not Change.Broadcast);
         if (storesData && Commit.Kind != CommitKind.System)
         {
             Store.Service.ThrowIfMissing();
-        }
-
-        foreach (var use in Commit.Names)
-        {
-            await Store.Owners.ClaimAsync(use).ConfigureAwait(false);
         }
     }
 

@@ -187,6 +187,7 @@ internal sealed class TransactionCall<T>(
         }
 
         var outcome = await committing.ObservedWaitAsync(cancellationToken).ConfigureAwait(false);
+        store.Owners.NoteOutcome(commit, outcome);
         if (outcome.IsApplied)
         {
             return true;
@@ -237,6 +238,7 @@ internal sealed class TransactionCall<T>(
         try
         {
             await FenceAsync(transaction).ConfigureAwait(false);
+            await transaction.Names.ClaimInFirstPartitionAsync().ConfigureAwait(false);
         }
         catch (Exception e) when (TransactionFunction.MayDependOnReads(e))
         {

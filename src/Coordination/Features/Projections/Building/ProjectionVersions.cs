@@ -105,17 +105,17 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
             await groups.DeleteAsync(stream, version.Name, cancellationToken).ConfigureAwait(false);
         }
 
-        await store.RunSystemAsync(DeleteOwnersAsync, s_evenIfFull, cancellationToken).ConfigureAwait(false);
+        await Task.WhenAll(rows.Layout.Tags.Select(DeleteOwnersAsync)).ConfigureAwait(false);
 
         // The entry in the list goes last, because it leads here again after a crash.
         await builds.AdvanceAsync(removal, next: null, cancellationToken).ConfigureAwait(false);
         await ChangeAsync(version.Name, _ => null, cancellationToken).ConfigureAwait(false);
         logger.LogInformation("The projection {Projection} has been deleted.", version.Name);
 
-        Task DeleteOwnersAsync(Transaction tx)
+        Task DeleteOwnersAsync(string partition)
         {
-            tx.Write(NameUse.ListKeyOfRecords(rows.Layout), value: null);
-            return Task.CompletedTask;
+            var key = NameUse.KeyOfCopy(NameUse.ListKeyOfRecords(rows.Layout), rows.Layout, partition);
+            return store.RunSystemAsync(tx => Task.FromResult(tx.Write(key, value: null)), s_evenIfFull, cancellationToken);
         }
     }
 
