@@ -80,6 +80,7 @@ internal sealed class DeploymentRoot
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
         GroupWatcher = new GroupWatcher(
             Service,
+            NameOfHost(),
             types.Options.Handlers,
             types.Options.Release.Leaders,
             types.Options.Release.Shared,
@@ -236,9 +237,10 @@ internal sealed class DeploymentRoot
             return new ServiceName(name, IsMissing: false);
         }
 
-        var ofHost = _application.GetService<IHostEnvironment>()?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
-        return new ServiceName(ofHost, IsMissing: !Backend.IsInMemory);
+        return new ServiceName(NameOfHost(), IsMissing: !Backend.IsInMemory);
     }
+
+    private string NameOfHost() => _application.GetService<IHostEnvironment>()?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
 
     private ProjectionService CreateProjections(RedisStore store)
         => new(store, Backend.ConsumerGroups, Backend.Region, Logger<ProjectionService>());

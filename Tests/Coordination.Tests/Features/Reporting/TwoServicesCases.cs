@@ -69,6 +69,47 @@ public abstract class TwoServicesCases : TestHosts
     }
 
     [Fact]
+    public async Task Copy_with_the_name_of_its_original_starts_and_degrades_both_until_one_stops()
+    {
+        var worker = await DeployAsync("Worker", redis => AddHandlerFrom("Worker", AsCinema(redis), "statistics"));
+        await PassAsync(TimeSpan.Zero);
+        var mailer = await DeployAsync("Mailer", redis => AddHandlerFrom("Mailer", AsCinema(redis), "statistics"));
+
+        await PassAsync(OverAMinute);
+
+        var finding = $"Warning copied-service:Cinema:{OldStream}:statistics:Mailer:Worker";
+        await AssertDegradedAsync(worker, finding);
+        await AssertDegradedAsync(mailer, finding);
+        Assert.Matches("Mailer and Worker .*Cinema.*'statistics'", Assert.Single(WarningsOf(mailer)));
+
+        // This is also how the rollout of a renamed project ends.
+        await StopAsync(worker);
+        await PassAsync(OverAMinute);
+        await AssertHealthyAsync(mailer);
+    }
+
+    [Theory]
+    [InlineData("Worker", "Moved", false)]
+    [InlineData("Mailer", "Worker", false)]
+    [InlineData("Mailer", "Mailer", true)]
+    public async Task Same_program_same_class_or_shared_group_is_no_copy(string program, string assemblyOfHandler, bool isShared)
+    {
+        var worker = await DeployAsync("Worker", redis => AddHandlerFrom("Worker", AsCinema(redis), "statistics"));
+        var other = await DeployAsync(program, redis =>
+        {
+            AddHandlerFrom(assemblyOfHandler, AsCinema(redis), "statistics");
+            if (isShared)
+            {
+                redis.Shares("statistics");
+            }
+        });
+
+        await PassAsync(OverAMinute);
+
+        AssertNoAlarm(worker, other);
+    }
+
+    [Fact]
     public async Task Services_may_share_a_handler_a_job_and_a_saga_or_use_their_own_groups()
     {
         var api = await DeployAsync("Api", redis => AddWork(redis, "Api"));
@@ -313,6 +354,9 @@ public abstract class TwoServicesCases : TestHosts
         await PassAsync(TimeSpan.Zero);
         await StopAsync(host);
     }
+
+    private static RedisCoordinationBuilder AsCinema(RedisCoordinationBuilder redis)
+        => redis.Configure(options => options.ApplicationName = "Cinema");
 
     private static void AssertNoAlarm(params IHost[] hosts)
     {

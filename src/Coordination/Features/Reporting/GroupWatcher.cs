@@ -21,6 +21,7 @@ internal sealed class GroupWatcher : BackgroundService
 
     public GroupWatcher(
         string service,
+        string program,
         IReadOnlyList<HandlerRegistration> handlers,
         IReadOnlyDictionary<string, Type> leaders,
         IReadOnlySet<string> shared,
@@ -36,7 +37,8 @@ internal sealed class GroupWatcher : BackgroundService
             .Select(group => new ServiceGroup(service, group.Key, ClassesOf(group)));
         var ofLeaders = leaders.Select(
             leader => new ServiceGroup(service, new(ServiceGroup.Leaders, leader.Key), [ClassName.Of(leader.Value)]));
-        OwnGroups = [.. ofHandlers.Concat(ofLeaders).Select(own => own with { IsShared = shared.Contains(own.Group.Group) })];
+        var groups = ofHandlers.Concat(ofLeaders);
+        OwnGroups = [.. groups.Select(own => own with { Program = program, IsShared = shared.Contains(own.Group.Group) })];
         var remembered = handlers
             .Where(handler => handler.ReportsStrandedWork)
             .Select(handler => new KnownGroup(StreamReport.Of(events.Of(handler.Event).Stream), handler.Group));
@@ -95,7 +97,7 @@ internal sealed class GroupWatcher : BackgroundService
     // The release check misses two services that start at the same time.
     private void UpdateClashes(ActiveGroups active)
     {
-        var clashes = OwnGroups.SelectMany(own => own.FindClashes(active.Groups)).ToList();
+        var clashes = OwnGroups.SelectMany(own => own.FindClashes(active.Groups).Concat(own.FindCopies(active.Groups))).ToList();
         foreach (var clash in clashes.ExceptBy(_clashes.Select(known => known.Key), found => found.Key))
         {
             _logger.LogWarning("{Problem}", clash.ToString());

@@ -106,7 +106,17 @@ internal sealed record StreamReport(string Name, Partitions? Partitions, bool Us
     public EventStream ToStream() => new(Name, Partitions, UsesNameAsKey);
 }
 
-internal sealed record ClassReport(ConsumerGroupRegistration Group, string Name);
+internal sealed record ClassReport(ConsumerGroupRegistration Group, string Name)
+{
+    /// <inheritdoc cref="ServiceGroup.Program"/>
+    public string? Program { get; init; }
+
+    /// <summary>Gets a value indicating whether only an earlier release of the service has used the class.</summary>
+    public bool IsFormer { get; init; }
+
+    public static ClassReport Of(ServiceGroup group, string name)
+        => new(group.Group, name) { Program = group.Program, IsFormer = !group.CurrentClasses.Contains(name) };
+}
 
 /// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);

@@ -53,7 +53,7 @@ internal sealed class InstanceReporter(
         var streamReports = events.Streams.Select(StreamReport.Of).UnionBy(groups.StrandedStreams, stream => stream.Name);
         var classes = groups.OwnGroups
             .Where(own => own.IsExclusive)
-            .SelectMany(own => own.Classes, (own, name) => new ClassReport(own.Group, name));
+            .SelectMany(own => own.Classes, ClassReport.Of);
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
             .Where(job => !migrations.IsIdleJob(job))

@@ -37,9 +37,19 @@ internal sealed class RedisGroupDirectory(RedisDeployment deployment, InstanceRe
 
     public static IEnumerable<ServiceGroup> GroupsOf(InstanceReport report)
     {
-        var classes = (report.Classes ?? []).ToLookup(handler => handler.Group, handler => handler.Name);
+        var classes = (report.Classes ?? []).ToLookup(handler => handler.Group);
         var groupsAndLeaders = report.Groups.Union(classes.Select(ofGroup => ofGroup.Key));
-        return groupsAndLeaders.Select(group => new ServiceGroup(report.Service, group, [.. classes[group]]));
+        return groupsAndLeaders.Select(Describe);
+
+        ServiceGroup Describe(ConsumerGroupRegistration group)
+        {
+            var handlers = classes[group].ToList();
+            return new ServiceGroup(report.Service, group, [.. handlers.Select(handler => handler.Name)])
+            {
+                Program = handlers.FirstOrDefault()?.Program,
+                CurrentClasses = [.. handlers.Where(handler => !handler.IsFormer).Select(handler => handler.Name)],
+            };
+        }
     }
 
     /// <returns>null for a value that this version cannot read, so that it does not hide the others.</returns>
