@@ -160,6 +160,11 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     {
         string? hash = StreamFields.Find(entry.Fields, StreamFields.RawOrderingHash);
         var route = group.Routes.Of(entry.Fields);
+        if (route?.Type.OrderingKeyOf is null)
+        {
+            hash ??= StreamFields.Find(entry.Fields, StreamFields.RawHistoryHash);
+        }
+
         var isUnordered = route is null ? group.Routes.Skips(group.Stream.EventNameOf(entry.Fields)!) : route.Type.OrderingKeyOf is null;
         return hash ?? (isUnordered ? "" : SharedLane);
     }

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json;
 using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
@@ -147,7 +145,7 @@ internal sealed class EventType
         {
             return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");
         }
-        catch (Exception e)
+        catch (Exception e) when (e is not OutOfMemoryException)
         {
             throw new StreamDecodeException($"'{Name}' of version {version} cannot be upcast: {e.Message}");
         }
@@ -210,7 +208,7 @@ internal sealed class EventType
 
         if (OrderingKeyOf is not null)
         {
-            fields.AddRange(StreamFields.RawOrderingHash, HashOf(OrderingKeyOf(value)));
+            fields.AddRange(StreamFields.RawOrderingHash, StreamFields.HashOf(OrderingKeyOf(value)));
         }
     }
 
@@ -238,17 +236,5 @@ internal sealed class EventType
         }
 
         return key;
-    }
-
-    // An ordering key can be long, or contain personal data.
-    private static string HashOf(string? orderingKey)
-    {
-        if (orderingKey is null)
-        {
-            return "";
-        }
-
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey));
-        return Convert.ToBase64String(hash[..9]);
     }
 }

@@ -44,6 +44,9 @@ internal static partial class StreamFields
     /// <summary>A digest of the event's ordering key; empty if that key is null.</summary>
     private const string OrderingHash = "ordering_hash";
 
+    /// <summary>A digest of the id of the record whose history has the event. It orders the types that have no ordering key.</summary>
+    private const string HistoryHash = "aspireredis_history";
+
     /// <summary>The headers of the event, as a JSON object.</summary>
     private const string Headers = "event_headers";
 
@@ -78,6 +81,7 @@ internal static partial class StreamFields
     internal static readonly RedisValue RawQueuedAsRetry = Raw(QueuedAsRetry);
     internal static readonly RedisValue RawFairnessKey = Raw(FairnessKey);
     internal static readonly RedisValue RawOrderingHash = Raw(OrderingHash);
+    internal static readonly RedisValue RawHistoryHash = Raw(HistoryHash);
     internal static readonly RedisValue RawJson = Raw(Json);
     internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
     private static readonly RedisValue s_rawOwnEntry = Raw(OwnEntry);
@@ -131,7 +135,7 @@ internal static partial class StreamFields
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
             or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry
-            or Compensated;
+            or Compensated or HistoryHash;
     }
 
     /// <summary>Returns true if this library has written an entry, and no operator has edited it.</summary>
@@ -157,6 +161,19 @@ internal static partial class StreamFields
         }
 
         return $"{entryId}-{Convert.ToHexStringLower(hash.GetHashAndReset(), 0, 8)}";
+    }
+
+    /// <summary>Returns the digest by which a queue orders events; an empty text for null.</summary>
+    /// <remarks>The key itself can be long, or contain personal data.</remarks>
+    internal static string HashOf(string? orderingKey)
+    {
+        if (orderingKey is null)
+        {
+            return "";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey));
+        return Convert.ToBase64String(hash[..9]);
     }
 
     internal static long BytesOf(RedisValue[] fields)

@@ -183,18 +183,32 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Add(new Change.Broadcast(type, payload));
     }
 
-    /// <summary>Publishes an event, and returns the fields of its entry.</summary>
+    /// <summary>Publishes an event, and returns the fields that a history stores of it.</summary>
+    /// <param name="type">The type of the event.</param>
+    /// <param name="message">The event.</param>
+    /// <param name="headers">The headers; null if there are none.</param>
+    /// <param name="eventId">The id of the event; null for a new one.</param>
+    /// <param name="historyId">The id of the record whose history gets the event; null if there is none.</param>
     public RedisValue[] PublishEntry(
         EventType type,
         object message,
         IReadOnlyDictionary<string, string>? headers = null,
-        string? eventId = null)
+        string? eventId = null,
+        string? historyId = null)
     {
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers, isTimer: false);
         CountEvent(type, fields, timerKey: null);
         UseName(NameKind.Event, type.Name, type.Stream.Layout, type.OwnerClass);
-        Add(new Change.Append(part.Key, fields), type.Stream.Layout);
+
+        // The history must not get this field, because version 0.4.0 refuses to fold an event with an unknown one.
+        var entry = fields;
+        if (historyId is not null && type.OrderingKeyOf is null)
+        {
+            entry = [.. fields, StreamFields.RawHistoryHash, StreamFields.HashOf(historyId)];
+        }
+
+        Add(new Change.Append(part.Key, entry), type.Stream.Layout);
         return fields;
     }
 

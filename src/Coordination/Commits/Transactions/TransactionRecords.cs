@@ -184,7 +184,7 @@ internal sealed class TransactionRecords(Transaction tx)
 
             // The fold must get the same event as in a later replay.
             var next = fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events);
-            var fields = tx.PublishEntry(eventType, message, tx.Input.CollectHeaders());
+            var fields = tx.PublishEntry(eventType, message, tx.Input.CollectHeaders(), historyId: id);
 
             // The history stores the event a second time.
             tx.Input.AddBytes(StreamFields.BytesOf(fields));

@@ -45,18 +45,21 @@ local function new_intake(call, budget, tickets, settler)
   -- Returns the tenant and the lane of an entry, and whether it is a retry. Returns nil if the group skips it.
   function intake.classify(entry)
     local fields = entry[2]
-    local event_type, tenant, lane, only_for, is_retry
+    local event_type, tenant, lane, history, only_for, is_retry
     for i = #fields - 1, 1, -2 do
       local name, value = fields[i], fields[i + 1]
       if name == 'event_type' then event_type = value
       elseif name == 'fairness_key' then tenant = without('[%z\255]', value)
       elseif name == 'ordering_hash' then lane = without('[%z \255]', value)
+      elseif name == 'aspireredis_history' then history = without('[%z \255]', value)
       elseif name == 'queued_as_retry' then is_retry = true
       elseif name == 'only_for_group' then only_for = value end
     end
 
     local treatment = settings.types[event_type or settings.defaultType] or 'unknown'
     if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
+    -- An event of a history keeps the order of that history, unless its type declares another one.
+    if treatment ~= 'ordered' then lane = lane or history end
     -- Keep events of an unknown type in order. The type may require it, and the order cannot be restored later.
     return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE), is_retry
   end

@@ -10,7 +10,8 @@ local function find_retry_ticket(id)
   -- intake.lua replaces the same bytes.
   local tenant = string.gsub(fields['fairness_key'] or '', '[%z\255]', '?')
   local own_lane = string.gsub(fields['ordering_hash'] or '', '[%z \255]', '?')
-  for _, lane in ipairs({ own_lane, '*' }) do
+  local history_lane = string.gsub(fields['aspireredis_history'] or '', '[%z \255]', '?')
+  for _, lane in ipairs({ own_lane, history_lane, '*' }) do
     local ticket = ticket_of(tenant, '', id, lane)
     if redis.call('ZSCORE', delayed, ticket) then return ticket, size_of(entry) end
   end
