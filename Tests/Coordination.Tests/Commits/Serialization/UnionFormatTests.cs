@@ -30,6 +30,39 @@ public sealed class UnionFormatTests
         AssertStored(new Card("a"), """{"id":"a"}""");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Nested_union_needs_its_size_only_once(bool isInLists)
+    {
+        const int Length = 2_900_000;
+        var schema = SchemaOf<Box<Thread>>();
+        Thread thread = new string('a', Length);
+        for (var depth = 0; depth < 55; depth++)
+        {
+            thread = isInLists ? new Thread(new List<Thread> { thread }) : new Thread(new Reply(thread));
+        }
+
+        var stored = schema.Serialize(new Box<Thread>(thread));
+        var before = GC.GetAllocatedBytesForCurrentThread();
+        var copy = schema.Deserialize(stored);
+        var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+
+        Assert.InRange(allocated, Length * sizeof(char), 2 * Length * sizeof(char));
+        Assert.True(stored.SequenceEqual(schema.Serialize(copy)));
+    }
+
+    [Fact]
+    public void Case_is_found_wherever_its_name_stands()
+    {
+        var schema = SchemaOf<Box<List<Mixed>>>();
+        var json = """{"value":[{"next":{"value":"Red","other":[{}],"$type":"colour"},"$type":"link"},true]}"""u8;
+
+        var copy = (Box<List<Mixed>>)schema.Deserialize(json.ToArray());
+
+        Assert.Equal([new Link(OldColour.Red), true], copy.Value.Select(mixed => mixed.Value));
+    }
+
     [Fact]
     public void List_in_a_union_keeps_the_case_of_each_item()
     {
@@ -200,6 +233,11 @@ public sealed class UnionFormatTests
     private sealed record Box<T>(T Value);
 
     private union Either<TFirst, TSecond>(TFirst, TSecond);
+
+    private union Thread(string, Reply, List<Thread>);
+
+    [RedisName("reply")]
+    private sealed record Reply(Thread Quoted);
 
     private union Mixed(bool, OldColour, Link, List<Size>);
 

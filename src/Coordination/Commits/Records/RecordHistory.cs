@@ -129,7 +129,7 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
             // When the events were appended, each fold got a state that was read from JSON.
             return type.Schema.IsUnchangedByJson && !isLast ? next : type.Schema.RoundTrip(next);
         }
-        catch (Exception e)
+        catch (Exception e) when (e is not OutOfMemoryException)
         {
             throw new InvalidDataException(
                 $"The fold of '{type.KeyOf(id)}' fails at event {encoded.Version}. {e.Message}",

@@ -135,12 +135,14 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
         return new Placement(this, GetListName(value, id, json), score);
     }
 
-    /// <summary>Returns the score of a record; null if it has no sort key, or the application's function throws.</summary>
+    /// <summary>Returns the score that a record was stored with; null if it has no sort key, or that score is uncertain.</summary>
     public double? TryScore(object record)
     {
         try
         {
-            return OrderOf?.Invoke(record) is { } order ? SortKey.ScoreOf(order) : null;
+            // The score of a local time depends on the time zone of the instance that has stored it.
+            var order = OrderOf?.Invoke(record);
+            return order is null or DateTime { Kind: DateTimeKind.Local } ? null : SortKey.ScoreOf(order);
         }
         catch (Exception)
         {

@@ -218,7 +218,7 @@ internal sealed class RecordType
         {
             return stored.Version == Options.Version ? ReadOwnVersion(stored) : Upcast(key, stored);
         }
-        catch (Exception e)
+        catch (Exception e) when (e is not OutOfMemoryException)
         {
             // Constructors, converters and upcasts can throw any exception.
             throw new InvalidDataException(

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 
@@ -77,16 +78,44 @@ internal sealed class UnionCases
     /// <exception cref="JsonException">The union has no such case.</exception>
     public (UnionCase Case, JsonElement Value) Find(JsonElement json)
     {
-        var name = NameOf(json.ValueKind);
-        if (json.ValueKind == JsonValueKind.Object && !_byName.ContainsKey(name))
+        var reader = new Utf8JsonReader(JsonMarshal.GetRawUtf8Value(json), new JsonReaderOptions { MaxDepth = int.MaxValue });
+        reader.Read();
+        var found = Find(ref reader);
+        return (found, found.Form == CaseForm.Wrapped ? json.GetProperty(ValueProperty) : json);
+    }
+
+    /// <summary>Returns the case in the JSON of a union, and moves the reader to the part that its contract reads.</summary>
+    /// <exception cref="JsonException">The union has no such case.</exception>
+    public UnionCase Find(ref Utf8JsonReader json)
+    {
+        var name = NameOf(KindOf(json.TokenType));
+        if (json.TokenType == JsonTokenType.StartObject && !_byName.ContainsKey(name))
         {
-            name = PropertyOf(json, StoredJson.Discriminator).ToString();
+            var discriminator = json;
+            MoveToProperty(ref discriminator, StoredJson.Discriminator);
+            name = discriminator.TokenType == JsonTokenType.String
+                ? discriminator.GetString()!
+                : JsonElement.ParseValue(ref discriminator).ToString();
         }
 
         // With the serializer's own wording, an event that has a new case waits for an instance that knows it.
         var found = _byName.GetValueOrDefault(name) ?? throw new JsonException($"Read unrecognized type discriminator id '{name}'.");
-        return (found, found.Form == CaseForm.Wrapped ? PropertyOf(json, ValueProperty) : json);
+        if (found.Form == CaseForm.Wrapped)
+        {
+            MoveToProperty(ref json, ValueProperty);
+        }
+
+        return found;
     }
+
+    private static JsonValueKind KindOf(JsonTokenType token) => token switch
+    {
+        JsonTokenType.True or JsonTokenType.False => JsonValueKind.True,
+        JsonTokenType.Number => JsonValueKind.Number,
+        JsonTokenType.String => JsonValueKind.String,
+        JsonTokenType.StartArray => JsonValueKind.Array,
+        _ => JsonValueKind.Object,
+    };
 
     private static JsonValueKind KindOf(JsonTypeInfo info) => info.Kind switch
     {
@@ -116,8 +145,23 @@ internal sealed class UnionCases
         return new UnionCase(name, CaseForm.Named, named);
     }
 
-    private JsonElement PropertyOf(JsonElement json, string name)
-        => json.TryGetProperty(name, out var value) ? value : throw new JsonException($"A {_union.Name} needs the property '{name}'.");
+    /// <summary>Moves a reader from the start of an object to the value of one of its properties.</summary>
+    private void MoveToProperty(ref Utf8JsonReader json, string name)
+    {
+        while (json.Read() && json.TokenType == JsonTokenType.PropertyName)
+        {
+            var isMatch = json.ValueTextEquals(name);
+            json.Read();
+            if (isMatch)
+            {
+                return;
+            }
+
+            json.TrySkip();
+        }
+
+        throw new JsonException($"A {_union.Name} needs the property '{name}'.");
+    }
 
     private IEnumerable<UnionCase> Describe(JsonTypeInfo info)
     {

@@ -34,9 +34,13 @@ internal sealed class UnionConverter : JsonConverterFactory
                 return default;
             }
 
-            using var document = JsonDocument.ParseValue(ref reader);
-            var (found, content) = Cases.Find(document.RootElement);
-            var value = content.Deserialize(found.Json);
+            // A JsonDocument would copy the JSON once for each level of a nested union.
+            var content = reader;
+            var found = Cases.Find(ref content);
+            var value = JsonSerializer.Deserialize(ref content, found.Json);
+
+            // The serializer has buffered the whole value before it calls a converter, so this succeeds.
+            reader.TrySkip();
             return value is null ? default : (T)_union.Wrap(value);
         }
 

@@ -193,7 +193,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
                 await store.RunAsync(tx => RunAsync(tx, read), s_options, cancellationToken).ConfigureAwait(false);
                 return null;
             }
-            catch (Exception e) when (e is not LeaseLostException && !RedisFailure.IsOutage(e))
+            catch (Exception e) when (e is not (LeaseLostException or OutOfMemoryException) && !RedisFailure.IsOutage(e))
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 return new BlockingRecord(read.Id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)])
