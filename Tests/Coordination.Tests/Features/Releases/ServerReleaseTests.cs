@@ -119,6 +119,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
     [InlineData("appendonly", "no", "no-append-only-file")]
     [InlineData("appendfsync", "everysec", "no-fsync")]
     [InlineData("appendfsync", "no", "no-fsync")]
+    [InlineData("no-appendfsync-on-rewrite", "yes", "no-fsync")]
     [InlineData("maxmemory-policy", "volatile-ttl", "eviction")]
     public async Task Unsafe_setting_refuses_only_a_new_release_and_Development_warns(string setting, string value, string rule)
     {

@@ -67,8 +67,8 @@ public sealed class NotDurableException : CoordinationException
     {
     }
 
-    internal NotDurableException(AckVerdict verdict, TimeSpan timeout, RedisResult result)
-        : this(verdict.Required, verdict.Acknowledged, timeout, result, $" It waited for {verdict.DescribeAwaited()}.")
+    internal NotDurableException(AckVerdict verdict, TimeSpan timeout, RedisResult result, string advice = "")
+        : this(verdict.Required, verdict.Acknowledged, timeout, result, $" It waited for {verdict.DescribeAwaited()}.{advice}")
     {
     }
 

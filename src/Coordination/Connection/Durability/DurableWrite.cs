@@ -47,7 +47,7 @@ internal sealed class DurableWrite(
                 acknowledgement = await WaitOnSuccessorAsync(wait, successor, reply).ConfigureAwait(false);
             }
 
-            ThrowIfNotAcknowledged(acknowledgement, reply);
+            ThrowIfNotAcknowledged(primary, acknowledgement, reply);
             if (_standby is not null && !await _standby.WaitAsync(cancellationToken).ConfigureAwait(false))
             {
                 throw new NotDurableException(1, 0, writer.AcknowledgeTimeout, reply) { FollowsLostReply = _followsLostReply };
@@ -88,7 +88,7 @@ internal sealed class DurableWrite(
             => connection.Node.Equals(successor) ? Task.FromResult(reply) : throw new IOException("The primary has changed twice.");
     }
 
-    private void ThrowIfNotAcknowledged(Acknowledgement acknowledgement, RedisResult reply)
+    private void ThrowIfNotAcknowledged(RedisPrimary primary, Acknowledgement acknowledgement, RedisResult reply)
     {
         var failure = acknowledgement.Failure;
         if (failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final)
@@ -106,7 +106,8 @@ internal sealed class DurableWrite(
         var verdict = acknowledgement.Verdict!;
         if (!verdict.IsDurable || (durability == Durability.Fsync && verdict.IsDiskBehind))
         {
-            throw new NotDurableException(verdict, writer.AcknowledgeTimeout, reply) { FollowsLostReply = _followsLostReply };
+            var advice = ShardAdvice.For(primary, verdict);
+            throw new NotDurableException(verdict, writer.AcknowledgeTimeout, reply, advice) { FollowsLostReply = _followsLostReply };
         }
     }
 }

@@ -29,6 +29,7 @@ internal sealed record ServerReading
         "cluster-replica-validity-factor",
         "cluster-require-full-coverage",
         "min-replicas-to-write",
+        "no-appendfsync-on-rewrite",
         "replica-priority",
     ];
 
@@ -131,6 +132,9 @@ internal sealed record ServerReading
 
     /// <summary>The setting <c>appendfsync</c>; null if it is not known, or if there is no append-only file.</summary>
     public string? AppendFsync => Info.Find("aof_enabled") == "1" ? Settings.Find("appendfsync") : null;
+
+    /// <summary>Whether the server is known to skip fsync while it rewrites its append-only file or saves a snapshot.</summary>
+    public bool SkipsFsyncInRewrite => AppendFsync is not null && Settings.Find("no-appendfsync-on-rewrite") == "yes";
 
     /// <summary>The number of replicas, including those that a vendor does not list; null if it is not known.</summary>
     public long? ConnectedReplicas => Info.FindNumber("connected_slaves");

@@ -34,8 +34,9 @@ internal static class RefusalRules
             RuleLevel.RefusesRelease),
         new(
             "no-fsync",
-            $"A restart can lose the latest commits, and the replicas then delete them too. Set appendfsync to always. {FileWaiver}",
-            When(RequiresFile, Servers(s => s.AppendFsync is not (null or "always"), s => $"has appendfsync {s.AppendFsync}")),
+            "A restart can lose the latest commits, and the replicas then delete them too. "
+            + $"Set appendfsync to always, and no-appendfsync-on-rewrite to no. {FileWaiver}",
+            When(RequiresFile, Servers(s => FindFsyncGap(s) is not null, s => $"has {FindFsyncGap(s)}")),
             RuleLevel.RefusesRelease),
         new(
             "eviction",
@@ -48,6 +49,17 @@ internal static class RefusalRules
     private static bool RequiresFile(DeploymentFacts facts) => facts.Limits.RequireAppendOnlyFile;
 
     private static bool ForbidsEviction(DeploymentFacts facts) => !facts.Needs.AllowEviction;
+
+    /// <summary>Returns the setting with which a server replies before its disk has a write; null if none is known.</summary>
+    private static string? FindFsyncGap(ServerReading server)
+    {
+        if (server.AppendFsync is not (null or "always"))
+        {
+            return $"appendfsync {server.AppendFsync}";
+        }
+
+        return server.SkipsFsyncInRewrite ? "no-appendfsync-on-rewrite yes" : null;
+    }
 
     private static bool IsTooOld(ServerReading server)
         => Version.TryParse(server.Info.Find("redis_version"), out var version) && version.Major < 7;
