@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -47,8 +48,10 @@ public sealed class ClientSettingsTests
     private static IHost Build(string setting, Action<RedisCoordinationSettings>? configure)
     {
         var builder = TestHost.CreateBuilder();
-        builder.Configuration[$"Redis:{setting}"] = "true";
         builder.AddRedisCoordination(configureSettings: configure);
+
+        // A source such as a vault may be added after the library.
+        builder.Configuration.AddInMemoryCollection([new($"Redis:{setting}", "true")]);
         builder.Services.AddOpenTelemetry()
             .WithTracing()
             .WithMetrics(metrics => metrics.AddReader(new BaseExportingMetricReader(new DiscardingExporter())));

@@ -6,6 +6,7 @@ using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Trace;
@@ -70,7 +71,7 @@ public static class RedisClientBuilderExtensions
     /// </param>
     /// <param name="configureSettings">
     /// Turns off health checks, traces or metrics; null to use only the section <c>Redis</c>. The callback overrides
-    /// that section.
+    /// that section. It runs after the host is built, when all sources of settings are known.
     /// </param>
     /// <param name="configureOptions">
     /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client
@@ -114,16 +115,22 @@ public static class RedisClientBuilderExtensions
         var id = builder.Services.IdOf(connectionName);
         BindOptions(builder.Services, id);
 
-        var settings = new RedisCoordinationSettings();
-        BindDeployment(settings);
-        configureSettings?.Invoke(settings);
+        // The application may still add a source of settings, such as a vault.
+        var settings = new Lazy<RedisCoordinationSettings>(ReadSettings);
         AddTelemetry(builder.Services, settings);
-        if (!settings.DisableHealthChecks)
-        {
-            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), id, settings.StaysReadyWithoutRedis);
-        }
+        AddHealthChecks(builder.Services, id, settings);
 
+        // An invalid value must stop the start, even if nothing has needed the settings by then.
+        builder.Services.AddOptions<RedisCoordinationSettings>().Validate(_ => settings.Value is not null);
         return redis;
+
+        RedisCoordinationSettings ReadSettings()
+        {
+            var read = new RedisCoordinationSettings();
+            BindDeployment(read);
+            configureSettings?.Invoke(read);
+            return read;
+        }
 
         void BindDeployment(object options)
         {
@@ -160,17 +167,34 @@ public static class RedisClientBuilderExtensions
         services.AddOptions<RedisCoordinationSettings>().ValidateOnStart();
     }
 
-    // This has no effect unless the application adds OpenTelemetry tracing and metrics.
-    private static void AddTelemetry(IServiceCollection services, RedisCoordinationSettings settings)
+    private static void AddHealthChecks(IServiceCollection services, DeploymentId id, Lazy<RedisCoordinationSettings> settings)
     {
-        if (!settings.DisableTracing)
+        services.AddHealthChecks();
+        services.Configure<HealthCheckServiceOptions>(health =>
         {
-            services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
-        }
+            if (!settings.Value.DisableHealthChecks)
+            {
+                DeploymentHealthCheck.AddTo(health.Registrations, id, settings.Value.StaysReadyWithoutRedis);
+            }
+        });
+    }
 
-        if (!settings.DisableMetrics)
+    // This has no effect unless the application adds OpenTelemetry tracing and metrics.
+    private static void AddTelemetry(IServiceCollection services, Lazy<RedisCoordinationSettings> settings)
+    {
+        services.ConfigureOpenTelemetryTracerProvider((_, tracing) =>
         {
-            services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
-        }
+            if (!settings.Value.DisableTracing)
+            {
+                tracing.AddSource(CoordinationDiagnostics.Name);
+            }
+        });
+        services.ConfigureOpenTelemetryMeterProvider((_, metrics) =>
+        {
+            if (!settings.Value.DisableMetrics)
+            {
+                metrics.AddMeter(CoordinationDiagnostics.Name);
+            }
+        });
     }
 }

@@ -29,7 +29,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
     private ConsumerHealthOptions ConsumerLimits => services.GetRequiredService<IOptions<ConsumerHealthOptions>>().Value;
 
     /// <summary>Adds the checks of a deployment.</summary>
-    public static void AddTo(IHealthChecksBuilder health, DeploymentId id, bool staysReadyWithoutRedis)
+    public static void AddTo(ICollection<HealthCheckRegistration> health, DeploymentId id, bool staysReadyWithoutRedis)
     {
         foreach (var name in s_names)
         {
