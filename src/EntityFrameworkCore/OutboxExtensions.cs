@@ -85,6 +85,33 @@ public static class OutboxExtensions
         where T : class
         => Add(database, tx => tx.CancelScheduled<T>(key), isRepeatable);
 
+    /// <inheritdoc cref="Schedule{T}(DbContext, T, DateTimeOffset, string?, IReadOnlyDictionary{string, string}?, bool)"/>
+    public static void Schedule<T>(
+        this DbContext database,
+        T message,
+        DateTimeOffset dueAt,
+        RecordId key,
+        IReadOnlyDictionary<string, string>? headers = null,
+        bool isRepeatable = false)
+        where T : class
+        => database.Schedule(message, dueAt, key.Text ?? throw new ArgumentNullException(nameof(key)), headers, isRepeatable);
+
+    /// <inheritdoc cref="Schedule{T}(DbContext, T, TimeSpan, string?, IReadOnlyDictionary{string, string}?, bool)"/>
+    public static void Schedule<T>(
+        this DbContext database,
+        T message,
+        TimeSpan delay,
+        RecordId key,
+        IReadOnlyDictionary<string, string>? headers = null,
+        bool isRepeatable = false)
+        where T : class
+        => database.Schedule(message, delay, key.Text ?? throw new ArgumentNullException(nameof(key)), headers, isRepeatable);
+
+    /// <inheritdoc cref="CancelScheduled{T}(DbContext, string, bool)"/>
+    public static void CancelScheduled<T>(this DbContext database, RecordId key, bool isRepeatable = false)
+        where T : class
+        => database.CancelScheduled<T>(key.Text, isRepeatable);
+
     /// <summary>Starts a saga if the SQL transaction commits; see <see cref="SagaExtensions.Start"/>.</summary>
     /// <remarks>If the id is in use, the start becomes a dead letter of the saga's stream, unless it is repeatable.</remarks>
     /// <inheritdoc cref="Publish" path="/exception"/>

@@ -10,6 +10,6 @@ internal sealed class InvoiceWriter(Shop shop) : IEventHandler<ItemSold>
         {
             var sale = await shop.Sales.SingleAsync(sale => sale.Id == message.SaleId, cancellationToken);
             shop.Invoices.Add(new Invoice(sale.Id));
-            shop.Schedule(new PaymentDue(sale.Id), TimeSpan.FromMinutes(30), key: $"{sale.Id}");
+            shop.Schedule(new PaymentDue(sale.Id), TimeSpan.FromMinutes(30), key: sale.Id);
         }, cancellationToken);
 }

@@ -66,7 +66,8 @@ public interface IRedisTransaction
     /// <param name="delay">The delay. If it is not positive, the event is due immediately.</param>
     /// <param name="key">
     /// The key with which you can replace or cancel the timer; null if you never do. Each event type has its own keys. If the type has
-    /// partitions, the key must be the event's partition key, optionally followed by a slash and more text.
+    /// partitions, the key must be the event's partition key, optionally followed by a slash and more text. It can be any
+    /// kind of <see cref="RecordId"/>.
     /// </param>
     /// <param name="headers">Texts that handlers find in <see cref="EventContext.Headers"/>; null for none.</param>
     /// <exception cref="InvalidOperationException">
@@ -84,6 +85,23 @@ public interface IRedisTransaction
         string? key = null,
         IReadOnlyDictionary<string, string>? headers = null)
         where T : class;
+
+    /// <inheritdoc cref="Schedule{T}(T, TimeSpan, string?, IReadOnlyDictionary{string, string}?)"/>
+    /// <exception cref="ArgumentNullException">The key was created from null.</exception>
+    void Schedule<T>(T message, TimeSpan delay, RecordId key, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class
+        => Schedule(message, delay, key.Text ?? throw new ArgumentNullException(nameof(key)), headers);
+
+    /// <inheritdoc cref="Schedule{T}(T, DateTimeOffset, string?, IReadOnlyDictionary{string, string}?)"/>
+    /// <exception cref="ArgumentNullException">The key was created from null.</exception>
+    void Schedule<T>(T message, DateTimeOffset dueAt, RecordId key, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class
+        => Schedule(message, dueAt, key.Text ?? throw new ArgumentNullException(nameof(key)), headers);
+
+    /// <inheritdoc cref="CancelScheduled{T}(string)"/>
+    void CancelScheduled<T>(RecordId key)
+        where T : class
+        => CancelScheduled<T>(key.Text);
 
     /// <summary>Cancels a timer. If it has just fired, its event is still delivered, so the handler must check the current state.</summary>
     /// <typeparam name="T">The type of the timer's event.</typeparam>
@@ -121,6 +139,7 @@ public interface IRedisTransaction
     /// <remarks>
     /// Appends take effect in the order of their calls.
     /// If one fails, the transaction fails too, even if its function catches the exception.
+    /// A group handles the events of one history in their order if they are in one stream, and their types declare no other order.
     /// </remarks>
     /// <typeparam name="T">A record type that declares <c>StartsWith</c> and <c>Fold</c>.</typeparam>
     /// <param name="id">The id of the record.</param>
