@@ -10,12 +10,41 @@ const consumer = "storefront-1";
 const deduplicationSeconds = 3600;
 const compareAndDelete = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 
-const [address] = process.env.ConnectionStrings__redis.split(",");
-const redis = new Redis(`redis://${address}`, { password: process.env.REDIS_PASSWORD });
+const redis = connect(process.env);
 
 await createGroup();
 await withLock("user_lock:88:{default}", placeOrder);
 await consumeInvoices();
+
+// The AppHost sets REDIS_URI for a single server, and REDIS_SENTINELS for a deployment with Sentinels.
+function connect(settings) {
+  if (settings.REDIS_URI) {
+    return new Redis(settings.REDIS_URI);
+  }
+
+  return new Redis({
+    sentinels: settings.REDIS_SENTINELS.split(",").map(toAddress),
+    name: settings.REDIS_SERVICENAME,
+    password: settings.REDIS_PASSWORD,
+    sentinelPassword: settings.REDIS_PASSWORD,
+    // Sentinels in containers report addresses that only other containers can reach.
+    natMap: toNatMap(settings.REDIS_ENDPOINTMAP),
+  });
+}
+
+function toNatMap(endpointMap) {
+  const natMap = {};
+  for (const pair of endpointMap?.split(",") ?? []) {
+    const [reported, reachable] = pair.split("=");
+    natMap[reported] = toAddress(reachable);
+  }
+  return natMap;
+}
+
+function toAddress(text) {
+  const [host, port] = text.split(":");
+  return { host, port: Number(port) };
+}
 
 async function createGroup() {
   try {

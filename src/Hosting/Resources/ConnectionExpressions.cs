@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Resources;
 
@@ -12,20 +13,7 @@ internal static class ConnectionExpressions
         string suffix,
         string? user)
     {
-        var builder = new ReferenceExpressionBuilder();
-        foreach (var node in nodes)
-        {
-            if (!builder.IsEmpty)
-            {
-                builder.AppendLiteral(",");
-            }
-
-            // Uses the IP address, because a host name can have several, and Redis listens on only one of them.
-            var host = node.PrimaryEndpoint.Property(EndpointProperty.IPV4Host);
-            var port = node.PrimaryEndpoint.Property(EndpointProperty.Port);
-            builder.Append($"{host}:{port}");
-        }
-
+        var builder = ListAddresses(nodes);
         builder.AppendLiteral(suffix);
         if ((user ?? deployment.DefaultUser) is { } name)
         {
@@ -49,6 +37,11 @@ internal static class ConnectionExpressions
         this RedisDeploymentResource deployment,
         string? user)
     {
+        foreach (var property in deployment.BuildAddressProperties(user))
+        {
+            yield return property;
+        }
+
         if (user is not null)
         {
             yield return new("Username", ReferenceExpression.Create($"{user}"));
@@ -69,4 +62,70 @@ internal static class ConnectionExpressions
             yield return new("EndpointMap", ReferenceExpression.Create($"{new EndpointMapReference(deployment)}"));
         }
     }
+
+    /// <summary>Returns the properties with which a program in another language finds the primary.</summary>
+    private static KeyValuePair<string, ReferenceExpression>[] BuildAddressProperties(this RedisDeploymentResource deployment, string? user)
+    {
+        if (deployment is not RedisSentinelResource { Options: var options })
+        {
+            return [];
+        }
+
+        if (options.Sentinels > 0)
+        {
+            var sentinels = deployment.Nodes.Where(node => node.FirstRole == RedisRole.Sentinel);
+            return
+            [
+                new("Sentinels", ListAddresses(sentinels).Build()),
+                new("ServiceName", ReferenceExpression.Create($"{options.ServiceName}")),
+            ];
+        }
+
+        var server = deployment.Nodes.First(node => node.FirstRole == RedisRole.Primary);
+        return
+        [
+            new("Host", ReferenceExpression.Create($"{HostOf(server)}")),
+            new("Port", ReferenceExpression.Create($"{PortOf(server)}")),
+            new("Uri", deployment.BuildUri(server, user)),
+        ];
+    }
+
+    private static ReferenceExpression BuildUri(this RedisDeploymentResource deployment, IRedisNodeResource server, string? user)
+    {
+        var builder = new ReferenceExpressionBuilder();
+        builder.AppendLiteral(deployment.TlsEnabled ? "rediss://" : "redis://");
+        if (user is not null)
+        {
+            builder.AppendLiteral($"{Uri.EscapeDataString(user)}:");
+            builder.Append($"{new UserPasswordReference(deployment.UserSecret!, user):uri}@");
+        }
+        else if (deployment.PasswordParameter is not null)
+        {
+            builder.Append($":{deployment.PasswordParameter:uri}@");
+        }
+
+        builder.Append($"{HostOf(server)}:{PortOf(server)}");
+        return builder.Build();
+    }
+
+    private static ReferenceExpressionBuilder ListAddresses(IEnumerable<IRedisNodeResource> nodes)
+    {
+        var builder = new ReferenceExpressionBuilder();
+        foreach (var node in nodes)
+        {
+            if (!builder.IsEmpty)
+            {
+                builder.AppendLiteral(",");
+            }
+
+            builder.Append($"{HostOf(node)}:{PortOf(node)}");
+        }
+
+        return builder;
+    }
+
+    // Uses the IP address, because a host name can have several, and Redis listens on only one of them.
+    private static EndpointReferenceExpression HostOf(IRedisNodeResource node) => node.PrimaryEndpoint.Property(EndpointProperty.IPV4Host);
+
+    private static EndpointReferenceExpression PortOf(IRedisNodeResource node) => node.PrimaryEndpoint.Property(EndpointProperty.Port);
 }
