@@ -153,7 +153,7 @@ services:
     volumes: [./Caddyfile:/etc/caddy/Caddyfile:ro, caddy:/data]
 
   prometheus:
-    image: docker.io/prom/prometheus:v2.53.3
+    image: docker.io/prom/prometheus:v3.13.5
     profiles: [alerts]
     command: [--config.file=/shop/prometheus.yaml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.size=1GB]
     depends_on:

@@ -1,7 +1,9 @@
+using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
@@ -89,6 +91,20 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/metrics", s_metricsKey));
         Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", s_metricsKey));
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/metrics", null));
+    }
+
+    [Fact]
+    public async Task Prometheus_3_gets_the_names_with_underscores_that_the_alerts_use()
+    {
+        using var meter = new Meter(CoordinationDiagnostics.Name);
+        meter.CreateCounter<long>("redis.probe.lost").Add(1, new KeyValuePair<string, object?>("server.address", "a"));
+        using var client = _app.GetTestClient();
+        client.DefaultRequestHeaders.Authorization = new("Bearer", s_metricsKey);
+        client.DefaultRequestHeaders.Accept.ParseAdd("application/openmetrics-text;version=1.0.0;escaping=allow-utf-8");
+
+        var metrics = await client.GetStringAsync("/metrics");
+
+        Assert.Matches(@"\nredis_probe_lost_total\{.*server_address=", metrics);
     }
 
     [Fact]

@@ -16,7 +16,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: prometheus
-          image: prom/prometheus:v2.53.3
+          image: prom/prometheus:v3.13.5
           args: [--config.file=/config/prometheus.yaml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.size=1GB]
           resources:
             requests: {cpu: 50m, memory: 256Mi}
