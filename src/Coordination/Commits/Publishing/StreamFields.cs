@@ -45,11 +45,17 @@ internal static partial class StreamFields
     /// <summary>A digest of the event's ordering key; empty if that key is null.</summary>
     private const string OrderingHash = "ordering_hash";
 
+    /// <summary>A digest of the id of the record whose history has the event. It orders the types that have no ordering key.</summary>
+    private const string HistoryHash = "aspireredis_history";
+
     /// <summary>The headers of the event, as a JSON object.</summary>
     private const string Headers = "event_headers";
 
     /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
     public const string OnlyFor = "only_for_group";
+
+    /// <summary>Marks a dead letter whose give-up handler has run. The event keeps this field if it is requeued.</summary>
+    public const string Compensated = "aspireredis_compensated";
 
     /// <summary>Marks a timer that repeats failed or postponed work. The queue counts it among the retries.</summary>
     private const string QueuedAsRetry = "queued_as_retry";
@@ -76,6 +82,7 @@ internal static partial class StreamFields
     internal static readonly RedisValue RawQueuedAsRetry = Raw(QueuedAsRetry);
     internal static readonly RedisValue RawFairnessKey = Raw(FairnessKey);
     internal static readonly RedisValue RawOrderingHash = Raw(OrderingHash);
+    internal static readonly RedisValue RawHistoryHash = Raw(HistoryHash);
     internal static readonly RedisValue RawJson = Raw(Json);
     internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
     private static readonly RedisValue s_rawOwnEntry = Raw(OwnEntry);
@@ -130,7 +137,8 @@ internal static partial class StreamFields
     internal static bool IsMetadata(ReadOnlySpan<char> name)
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
-            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry;
+            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry
+            or Compensated or HistoryHash;
     }
 
     /// <summary>Returns true if this library has written an entry, and no operator has edited it.</summary>
@@ -156,6 +164,19 @@ internal static partial class StreamFields
         }
 
         return $"{entryId}-{Convert.ToHexStringLower(hash.GetHashAndReset(), 0, 8)}";
+    }
+
+    /// <summary>Returns the digest by which a queue orders events; an empty text for null.</summary>
+    /// <remarks>The key itself can be long, or contain personal data.</remarks>
+    internal static string HashOf(string? orderingKey)
+    {
+        if (orderingKey is null)
+        {
+            return "";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey));
+        return Convert.ToBase64String(hash[..9]);
     }
 
     internal static long BytesOf(RedisValue[] fields)
@@ -223,7 +244,7 @@ internal static partial class StreamFields
     }
 
     /// <summary>Returns whether the library needs a field to identify or route a requeued event, so that nobody may edit it.</summary>
-    internal static bool IsFixed(string name) => name is EventId or OnlyFor or Packed or OwnEntry;
+    internal static bool IsFixed(string name) => name is EventId or OnlyFor or Packed or OwnEntry or Compensated;
 
     /// <summary>Returns false if the text is not in the format that this library writes.</summary>
     private static bool TryReadNetstrings(ReadOnlySpan<byte> rest, [NotNullWhen(true)] out List<RedisValue>? texts)

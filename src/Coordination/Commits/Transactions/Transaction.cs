@@ -23,6 +23,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Records = new TransactionRecords(this);
         Indexes = new TransactionIndexes(this);
         Watched = new WatchedObjects(this);
+        Names = new TransactionNames(this);
     }
 
     public RedisStore Store { get; }
@@ -37,6 +38,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public TransactionIndexes Indexes { get; }
 
     public WatchedObjects Watched { get; }
+
+    public TransactionNames Names { get; }
 
     /// <summary>Gets or sets a value indicating whether the function returns a value.</summary>
     public bool HasResult { get; set; } = true;
@@ -180,18 +183,32 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Add(new Change.Broadcast(type, payload));
     }
 
-    /// <summary>Publishes an event, and returns the fields of its entry.</summary>
+    /// <summary>Publishes an event, and returns the fields that a history stores of it.</summary>
+    /// <param name="type">The type of the event.</param>
+    /// <param name="message">The event.</param>
+    /// <param name="headers">The headers; null if there are none.</param>
+    /// <param name="eventId">The id of the event; null for a new one.</param>
+    /// <param name="historyId">The id of the record whose history gets the event; null if there is none.</param>
     public RedisValue[] PublishEntry(
         EventType type,
         object message,
         IReadOnlyDictionary<string, string>? headers = null,
-        string? eventId = null)
+        string? eventId = null,
+        string? historyId = null)
     {
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers, isTimer: false);
         CountEvent(type, fields, timerKey: null);
         UseName(NameKind.Event, type.Name, type.Stream.Layout, type.OwnerClass);
-        Add(new Change.Append(part.Key, fields), type.Stream.Layout);
+
+        // The history must not get this field, because version 0.4.0 refuses to fold an event with an unknown one.
+        var entry = fields;
+        if (historyId is not null && type.OrderingKeyOf is null)
+        {
+            entry = [.. fields, StreamFields.RawHistoryHash, StreamFields.HashOf(historyId)];
+        }
+
+        Add(new Change.Append(part.Key, entry), type.Stream.Layout);
         return fields;
     }
 
@@ -286,7 +303,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Watched.ThrowIfChanged();
         }
 
-        await ClaimNamesAsync().ConfigureAwait(false);
+        RequireServiceName();
+        await Names.AddClaimsAsync().ConfigureAwait(false);
         await Records.CompleteAsync().ConfigureAwait(false);
         await Indexes.ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
@@ -306,6 +324,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Commit.Changes.Clear();
             Commit.Layouts.Clear();
             Commit.Names.Clear();
+            Commit.Claims.Clear();
         }
 
         EndSpans(isSent: false);
@@ -378,18 +397,13 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         return type;
     }
 
-    /// <exception cref="InvalidOperationException">The service has no name, or a name belongs to other services.</exception>
-    private async ValueTask ClaimNamesAsync()
+    /// <exception cref="InvalidOperationException">The commit stores data, but the service has no name.</exception>
+    private void RequireServiceName()
     {
         var storesData = Records.Writes.Count + Commit.Writes.Count > 0 || Commit.Changes.Exists(change => change is not Change.Broadcast);
         if (storesData && Commit.Kind != CommitKind.System)
         {
             Store.Service.ThrowIfMissing();
-        }
-
-        foreach (var use in Commit.Names)
-        {
-            await Store.Owners.ClaimAsync(use).ConfigureAwait(false);
         }
     }
 
