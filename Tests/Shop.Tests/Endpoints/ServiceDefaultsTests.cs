@@ -3,7 +3,6 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
-using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
@@ -16,6 +15,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
+using OpenTelemetry.Metrics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
@@ -96,9 +96,11 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     [Fact]
     public async Task Prometheus_3_gets_the_names_with_underscores_that_the_alerts_use()
     {
-        using var meter = new Meter(CoordinationDiagnostics.Name);
+        using var meter = new Meter("Probe");
+        await using var app = Build(_ => { }, services => services.ConfigureOpenTelemetryMeterProvider(all => all.AddMeter(meter.Name)));
+        await app.StartAsync();
         meter.CreateCounter<long>("redis.probe.lost").Add(1, new KeyValuePair<string, object?>("server.address", "a"));
-        using var client = _app.GetTestClient();
+        using var client = app.GetTestClient();
         client.DefaultRequestHeaders.Authorization = new("Bearer", s_metricsKey);
         client.DefaultRequestHeaders.Accept.ParseAdd("application/openmetrics-text;version=1.0.0;escaping=allow-utf-8");
 

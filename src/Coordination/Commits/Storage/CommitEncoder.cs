@@ -93,7 +93,8 @@ internal sealed class CommitEncoder
     private void WriteConditions(CommitCall call)
     {
         var commit = call.Commit;
-        _pack.BeginArray(call.Leases.Count + commit.Reads.Count + commit.Claims.Count + call.FreeLocks.Count + commit.KeysWithoutExpiry.Count);
+        var versions = commit.Reads.Count + commit.Claims.Count;
+        _pack.BeginArray(call.Leases.Count + versions + call.FreeLocks.Count + commit.KeysWithoutExpiry.Count);
         foreach (var lease in call.Leases)
         {
             Write("holds", [lease.Key], lease.Holder);
