@@ -12,7 +12,7 @@ internal sealed class ConfiguredLimits(IConfiguration configuration, string serv
 {
     public const string Section = "RateLimits";
 
-    private readonly ConcurrentDictionary<string, TokenBucketLimit?> _limits = new();
+    private readonly ConcurrentDictionary<string, TimedRateLimit[]> _limits = new();
     private readonly Lock _reloading = new();
     private string[] _required = [];
     private IDisposable? _subscription;
@@ -37,14 +37,14 @@ internal sealed class ConfiguredLimits(IConfiguration configuration, string serv
         var unused = Names.Where(section => !required.Concat(Names).Any(policy => policy != section && Reads(policy, section)));
         foreach (var policy in configured.Union(unused))
         {
-            _ = LimitOf(policy);
+            _ = LimitsOf(policy);
         }
 
         return configured;
     }
 
-    /// <summary>Returns the current limit of a policy; null if limits are disabled.</summary>
-    public TokenBucketLimit? LimitOf(string policy) => _limits.GetOrAdd(policy, static (name, limits) => limits.Read(name), this);
+    /// <summary>Returns the current limits of a policy, which are the same array until they change; none if limits are disabled.</summary>
+    public TimedRateLimit[] LimitsOf(string policy) => _limits.GetOrAdd(policy, static (name, limits) => limits.Read(name), this);
 
     public void Dispose() => _subscription?.Dispose();
 
@@ -55,11 +55,12 @@ internal sealed class ConfiguredLimits(IConfiguration configuration, string serv
     {
         lock (_reloading)
         {
-            foreach (var policy in _limits.Keys)
+            foreach (var (policy, former) in _limits)
             {
                 try
                 {
-                    _limits[policy] = Read(policy);
+                    var current = Read(policy);
+                    _limits[policy] = current.SequenceEqual(former) ? former : current;
                 }
                 catch (InvalidOperationException e)
                 {
@@ -69,32 +70,10 @@ internal sealed class ConfiguredLimits(IConfiguration configuration, string serv
         }
     }
 
-    private TokenBucketLimit? Read(string policy)
+    private TimedRateLimit[] Read(string policy)
     {
-        var limit = new TokenBucketLimit
-        {
-            Policy = policy,
-            Service = service,
-            TokenLimit = 0,
-            TokensPerPeriod = 0,
-        };
-        foreach (var path in KnownSettings.SectionsOf(policy, _required).Select(name => $"{Section}:{name}"))
-        {
-            KnownSettings.ThrowIfUnknown(configuration.GetSection(path), typeof(TokenBucketLimit));
-            KnownSettings.Bind(configuration, path, limit);
-        }
-
-        try
-        {
-            limit.Validate();
-        }
-        catch (ArgumentException e)
-        {
-            throw new InvalidOperationException(
-                $"The configuration section '{Section}:{policy}' is not a valid rate limit: {e.Message}",
-                e);
-        }
-
-        return configuration.GetSetting("RateLimits:Enabled", true) ? limit : null;
+        var sections = KnownSettings.SectionsOf(policy, _required).Select(name => configuration.GetSection($"{Section}:{name}"));
+        var limits = LimitSettings.Read(configuration, [.. sections], policy, service);
+        return configuration.GetSetting("RateLimits:Enabled", true) ? limits : [];
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Claims;
@@ -14,6 +15,12 @@ internal sealed class ConfiguredPolicies(
     IRateLimiters limiters,
     Func<HttpContext, string, string> hashAddress)
 {
+    // Changes only before the first request.
+    private readonly HashSet<string> _names = [];
+
+    /// <summary>Gets a value indicating whether the configuration has any policy.</summary>
+    public bool HasAny => _names.Count > 0;
+
     /// <summary>Adds a policy with the name of each section. Endpoints that appear after the start can use only these names.</summary>
     public void AddSections(RateLimiterOptions options) => Add(options, limits.Names);
 
@@ -21,42 +28,52 @@ internal sealed class ConfiguredPolicies(
     /// <exception cref="InvalidOperationException">A setting is missing or invalid.</exception>
     public void Start(RateLimiterOptions options, string[] required) => Add(options, limits.Start(required).Except(limits.Names));
 
+    /// <summary>Returns the name of the policy that applies to an endpoint. As in ASP.NET Core, this is its last one.</summary>
+    public static string? PolicyOf(Endpoint endpoint) => endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName;
+
+    /// <summary>Returns true if one of these policies applies to an endpoint.</summary>
+    public bool Limits([NotNullWhen(true)] Endpoint? endpoint)
+        => endpoint is not null && PolicyOf(endpoint) is { } policy && _names.Contains(policy);
+
     private void Add(RateLimiterOptions options, IEnumerable<string> policies)
     {
         foreach (var policy in policies)
         {
-            options.AddPolicy(policy, context => PartitionOf(context, limits.LimitOf(policy)));
+            _names.Add(policy);
+            options.AddPolicy(policy, context => PartitionOf(context, limits.LimitsOf(policy)));
         }
     }
 
     // ASP.NET Core keeps the limiter of each key, so a changed limit needs a new key.
-    private RateLimitPartition<(string Caller, TokenBucketLimit? Limit)> PartitionOf(HttpContext context, TokenBucketLimit? limit)
+    private RateLimitPartition<(string Caller, TimedRateLimit[] Limits)> PartitionOf(HttpContext context, TimedRateLimit[] current)
     {
-        if (limit is null)
+        if (current.Length == 0)
         {
-            return RateLimitPartition.GetNoLimiter<(string, TokenBucketLimit?)>(("", null));
+            return RateLimitPartition.GetNoLimiter(("", current));
         }
 
-        return RateLimitPartition.Get<(string Caller, TokenBucketLimit? Limit)>(
-            (CallerOf(context), limit),
-            key => limiters.Create(limit, key.Caller));
+        return RateLimitPartition.Get((CallerOf(context), current), CreateLimiter);
+    }
+
+    private RateLimiter CreateLimiter((string Caller, TimedRateLimit[] Limits) key)
+    {
+        var each = Array.ConvertAll(key.Limits, limit => limiters.Create(limit, key.Caller));
+        return each is [var single] ? single : new LimiterChain(each);
     }
 
     private string CallerOf(HttpContext context)
+        => NameOf(EndpointUser.Of(context)) ?? NameOf(context.User) ?? hashAddress(context, NetworkOf(context.Connection.RemoteIpAddress));
+
+    private static string? NameOf(ClaimsPrincipal? user)
     {
         // A name is often a display name, which several users can have.
-        var subject = context.User.FindFirst("sub") ?? context.User.FindFirst(ClaimTypes.NameIdentifier);
+        var subject = user?.FindFirst("sub") ?? user?.FindFirst(ClaimTypes.NameIdentifier);
         if (subject is not null)
         {
             return $"subject {subject.Issuer} {subject.Value}";
         }
 
-        if (context.User.Identity?.Name is { } user)
-        {
-            return $"user {user}";
-        }
-
-        return hashAddress(context, NetworkOf(context.Connection.RemoteIpAddress));
+        return user?.Identity?.Name is { } name ? $"user {name}" : null;
     }
 
     private static string NetworkOf(IPAddress? address)

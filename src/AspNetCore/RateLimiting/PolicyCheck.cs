@@ -1,4 +1,6 @@
 using System.Threading.RateLimiting;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -11,7 +13,7 @@ namespace AspireRedis.AspNetCore.RateLimiting;
 
 /// <summary>
 /// Matches the endpoints to their policies, and makes the application fail at startup if one is missing. Otherwise, ASP.NET Core would
-/// respond to each request for the endpoint with status 500.
+/// respond to each request for the endpoint with status 500. Also adds the <see cref="SignInStep"/>, after all other options.
 /// </summary>
 internal sealed class PolicyCheck(IOptions<RateLimiterOptions> options, ConfiguredPolicies configured) : IStartupFilter
 {
@@ -23,19 +25,28 @@ internal sealed class PolicyCheck(IOptions<RateLimiterOptions> options, Configur
             next(app);
 
             var endpoints = app.ApplicationServices.GetService<EndpointDataSource>()?.Endpoints ?? [];
-            configured.Start(options.Value, [.. endpoints.Select(PolicyOf).OfType<string>().Distinct()]);
+            configured.Start(options.Value, [.. endpoints.Select(ConfiguredPolicies.PolicyOf).OfType<string>().Distinct()]);
             foreach (var endpoint in endpoints)
             {
                 ThrowIfPolicyIsMissing(endpoint);
             }
+
+            if (configured.HasAny && SignsIn(app.ApplicationServices))
+            {
+                options.Value.GlobalLimiter = new SignInStep(configured, options.Value.GlobalLimiter);
+            }
         };
     }
 
-    private static string? PolicyOf(Endpoint endpoint) => endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName;
+    private static bool SignsIn(IServiceProvider services)
+    {
+        var registered = services.GetRequiredService<IServiceProviderIsService>();
+        return registered.IsService(typeof(IAuthenticationService)) && registered.IsService(typeof(IAuthorizationPolicyProvider));
+    }
 
     private void ThrowIfPolicyIsMissing(Endpoint endpoint)
     {
-        if (PolicyOf(endpoint) is { } policy && !Exists(policy))
+        if (ConfiguredPolicies.PolicyOf(endpoint) is { } policy && !Exists(policy))
         {
             throw new InvalidOperationException(
                 $"The endpoint '{endpoint.DisplayName}' requires the rate limit '{policy}', "

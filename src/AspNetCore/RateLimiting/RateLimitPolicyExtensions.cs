@@ -1,5 +1,4 @@
 using AspireRedis.AspNetCore.RateLimiting;
-using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -15,9 +14,10 @@ public static class RateLimitPolicyExtensions
 {
     /// <summary>
     /// Adds a rate limiting policy for each section in <c>RateLimits</c>. A section contains the settings of a
-    /// <see cref="TokenBucketLimit"/>, and its name is the policy name for <c>RequireRateLimiting</c>. All instances of
-    /// the service share the limits, but a service with another application name has its own. Each signed-in user has a
-    /// separate limit. For anonymous callers, each IP address has one.
+    /// <see cref="TokenBucketLimit"/> or a <see cref="SlidingWindowLimit"/>, or a list of such limits that all apply. Its name
+    /// is the policy name for <c>RequireRateLimiting</c>. All instances of the service share the limits, but a service with
+    /// another application name has its own. Each signed-in user has a separate limit, also if the endpoint has its own
+    /// authentication scheme. For anonymous callers, each IP address has one.
     /// </summary>
     /// <remarks>
     /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after
@@ -45,7 +45,7 @@ public static class RateLimitPolicyExtensions
         ArgumentNullException.ThrowIfNull(builder);
         foreach (var section in ConfiguredLimits.ListSections(builder.Configuration))
         {
-            KnownSettings.ThrowIfUnknown(section, typeof(TokenBucketLimit));
+            LimitSettings.ThrowIfUnknown(section);
         }
 
         hashAddress ??= (_, address) => address;

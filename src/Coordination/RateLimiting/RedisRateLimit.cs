@@ -34,6 +34,9 @@ public abstract record RedisRateLimit
     /// <summary>Gets the service to which the limit belongs; null if all services share it.</summary>
     internal string? Service { get; init; }
 
+    /// <summary>Gets the text that distinguishes this limit's keys from those of the policy's other limits; null if it has none.</summary>
+    internal string? KeySuffix { get; init; }
+
     /// <summary>Gets the maximum time that a caller waits in the queue. Default 30 s.</summary>
     internal TimeSpan QueueTimeout { get; init; } = TimeSpan.FromSeconds(30);
 

@@ -117,7 +117,8 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         ArgumentNullException.ThrowIfNull(limit);
         ArgumentNullException.ThrowIfNull(partition);
         limit.Validate();
-        return KeyOf(limit.Policy, partition, limit.Service);
+        var prefix = KeyOf(limit.Policy, partition, limit.Service);
+        return limit.KeySuffix is null ? prefix : $"{prefix}:{limit.KeySuffix}";
     }
 
     /// <summary>
