@@ -84,6 +84,70 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    [Trait("Speed", "Fast")]
+    public async Task Free_leases_of_one_call_are_read_together_and_released_together()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        string[] names = [.. Enumerable.Range(0, 20).Select(i => $"together:{i}")];
+        await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
+
+        var tokens = await RunTogetherAsync(client, [.. names.Select(name => ("acquire", name, "a"))]);
+        await RunTogetherAsync(client, [.. names.Select((name, i) => ("release", name, $"a:{tokens[i]}"))]);
+
+        int[] calls = await Task.WhenAll(client.CallsAsync("get"), client.CallsAsync("mget"), client.CallsAsync("time"), client.CallsAsync("del"));
+        Assert.Equal([0, 2, 1, 1], calls);
+        Assert.Equal(0, await client.Database.KeyExistsAsync([.. names.Select(name => LeaseKeys.Of(name).Lease)]));
+    }
+
+    [Fact]
+    [Trait("Speed", "Fast")]
+    public async Task Calls_for_the_same_lease_in_one_group_see_each_other()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var token = (await RunTogetherAsync(client, ("acquire", "seen", "a"), ("acquire", "unrelated", "a")))[0];
+
+        var replies = await RunTogetherAsync(
+            client, ("acquire", "seen", "b"), ("release", "seen", $"a:{token}"), ("acquire", "seen", "c"), ("acquire", "seen", "b"));
+
+        Assert.Equal(0, AcquireReply.Read(replies[0]).QueuePosition);
+        Assert.Null(AcquireReply.Read(replies[2]).FencingToken);
+        Assert.True(AcquireReply.Read(replies[3]).FencingToken > (long)token);
+    }
+
+    [Fact]
+    [Trait("Speed", "Fast")]
+    public async Task Call_in_a_group_neither_overtakes_a_waiter_nor_releases_the_lease_of_another()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.SortedSetAddAsync(LeaseKeys.Of("awaited").Queue, "waiter", 1);
+        await client.Database.StringSetAsync(LeaseKeys.Of("taken-over").Lease, "b:2");
+
+        var replies = await RunTogetherAsync(client, ("acquire", "awaited", "a"), ("acquire", "beside", "a"));
+        await RunTogetherAsync(client, ("release", "taken-over", "a:1"), ("release", "beside", $"a:{replies[1]}"));
+
+        Assert.Equal(1, AcquireReply.Read(replies[0]).QueuePosition);
+        Assert.Equal("b:2", await client.Database.StringGetAsync(LeaseKeys.Of("taken-over").Lease));
+        Assert.False(await client.Database.KeyExistsAsync(LeaseKeys.Of("beside").Lease));
+    }
+
+    [Fact]
+    [Trait("Speed", "Fast")]
+    public async Task Lease_that_the_Redis_user_may_not_use_fails_only_its_own_call()
+    {
+        var login = await redis.Redis.AddUserAsync(new RedisAccessRules("grouped").Locks("allowed:"));
+        await using var client = await TestClient.ConnectAsync($"{redis.ConnectionString},{login}");
+        var names = Enumerable.Range(0, 50).Select(i => i == 25 ? "forbidden" : $"allowed:{i}");
+
+        var attempts = names.Select(name => client.Leases.TryAcquireAsync(name, s_noWait)).ToList();
+
+        await Assert.ThrowsAnyAsync<RedisException>(() => attempts[25]);
+        attempts.RemoveAt(25);
+        var leases = await Task.WhenAll(attempts);
+        await Task.WhenAll(leases.Select(lease => lease!.DisposeAsync().AsTask()));
+        Assert.Equal(0, await client.Database.KeyExistsAsync([.. leases.Select(lease => LeaseKeys.Of(lease!.Resource).Lease)]));
+    }
+
+    [Fact]
     public async Task Every_call_in_a_batch_fails_when_Redis_is_unavailable()
     {
         await using var server = await OwnServers.StartAsync();
@@ -99,5 +163,12 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
         {
             await lease.DisposeAsync();
         }
+    }
+
+    private static Task<RedisResult> RunTogetherAsync(TestClient client, params (string Operation, string Name, string Holder)[] calls)
+    {
+        var keys = calls.Select(call => LeaseKeys.Of(call.Name)).SelectMany(of => new[] { of.Lease, of.Queue, of.Fence });
+        var arguments = calls.SelectMany(call => new RedisValue[] { call.Operation, call.Holder, 30_000, 30_000 });
+        return client.Deployment.EvaluateAsync(RedisScript.Load<LeaseScript>("lease"), [.. keys], [.. arguments]);
     }
 }

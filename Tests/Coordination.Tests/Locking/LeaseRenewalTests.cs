@@ -74,12 +74,12 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         var lease = await client.Leases.AcquireAsync("long", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
-        // Simulates that half a day has passed.
-        Assert.True(await client.Database.KeyExpireAsync("long:{default}:fence", TimeSpan.FromHours(12)));
+        // Simulates that the token is about to expire.
+        Assert.True(await client.Database.KeyExpireAsync("long:{default}:fence", TimeSpan.FromMinutes(2)));
 
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(
-            async () => await client.Database.KeyTimeToLiveAsync("long:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+            async () => await client.Database.KeyTimeToLiveAsync("long:{default}:fence") > TimeSpan.FromMinutes(12), "the expiry of the last fencing token is extended");
 
         await lease.DisposeAsync();
         await using var next = await client.Leases.AcquireAsync("long");
@@ -94,12 +94,12 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         await using var lease = await client.Leases.AcquireAsync("behind", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
         var minted = lease.FencingToken + 5;
-        // Simulates that half a day has passed, with a waiter in the queue.
-        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}", TimeSpan.FromHours(12));
+        // Simulates that the token is about to expire, with a waiter in the queue.
+        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}", TimeSpan.FromMinutes(2));
 
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(
-            async () => await client.Database.KeyTimeToLiveAsync("behind:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+            async () => await client.Database.KeyTimeToLiveAsync("behind:{default}:fence") > TimeSpan.FromMinutes(12), "the expiry of the last fencing token is extended");
 
         Assert.Equal($"{minted}", await client.Database.StringGetAsync("behind:{default}:fence"));
     }

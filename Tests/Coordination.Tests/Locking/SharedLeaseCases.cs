@@ -142,13 +142,13 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
         var holder = await client.Database.SortedSetRandomMemberAsync("{renewed}:shared:holders");
         var first = await client.Database.SortedSetDecrementAsync("{renewed}:shared:holders", holder, 1000);
         // Shortens the expiry of the last fencing token. A renewal must extend the expiry again.
-        await client.Database.KeyExpireAsync("{renewed}:shared:fence", TimeSpan.FromHours(1));
+        await client.Database.KeyExpireAsync("{renewed}:shared:fence", TimeSpan.FromMinutes(2));
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(async () => await EndAsync() > first, "the lease is renewed");
         await Eventually.TrueAsync(() => lease.Remaining > TimeSpan.FromMinutes(2.5), "the client has registered the renewal");
         // The clock must not advance before the next renewal is scheduled. Reading LostToken blocks until then.
         Assert.False(lease.LostToken.IsCancellationRequested);
-        Assert.True(await client.Database.KeyTimeToLiveAsync("{renewed}:shared:fence") > TimeSpan.FromHours(25));
+        Assert.True(await client.Database.KeyTimeToLiveAsync("{renewed}:shared:fence") > TimeSpan.FromMinutes(12));
 
         await client.Database.KeyDeleteAsync(["{renewed}:shared:holders", "{renewed}:shared:permits"]);
 

@@ -207,6 +207,23 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
+    public async Task Region_switch_blocks_each_new_lease_of_a_combined_call_but_not_its_releases()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await Redis.Database.StringSetAsync(WritePermit.LastReleasesKey, "a 7");
+        await Redis.Database.StringSetAsync("held", "owner:1");
+        var script = RedisScript.Load<LeaseScript>("lease").Guarded(Monitor.Guard);
+
+        var replies = await script.SendTextAsync(
+            Redis.Database,
+            ["free", "free:queue", "free:fence", "held", "held:queue", "held:fence"],
+            ["acquire", "owner", 1000, 1000, "release", "owner:1", 1000, 1000]);
+
+        Assert.StartsWith("HANDOVER", (string?)replies[0][1], StringComparison.Ordinal);
+        Assert.Equal(0, await Redis.Database.KeyExistsAsync(["free", "held"]));
+    }
+
+    [Fact]
     public async Task Acquiring_a_lease_waits_until_a_planned_region_switch_ends()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
@@ -21,6 +22,12 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
     /// <summary>Gets the time after which a batch no longer delays the next one, for example during a failover.</summary>
     public TimeSpan MaxDelay { get; init; } = Timeout.InfiniteTimeSpan;
 
+    /// <summary>
+    /// Gets a function that returns true if more items are about to arrive. The next batch then starts behind the work that the
+    /// thread pool has already queued. With null, a batch always starts at once.
+    /// </summary>
+    public Func<bool>? ExpectsMore { get; init; }
+
     public void Add(TKey key, TItem item)
     {
         Queue<TItem>? queue;
@@ -43,8 +50,19 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
 
     private async Task SendAllAsync(TKey key, Queue<TItem> queue)
     {
-        for (var batch = Take(key, queue); batch.Count > 0; batch = Take(key, queue))
+        while (true)
         {
+            if (ExpectsMore?.Invoke() == true)
+            {
+                await new EndOfPoolQueue();
+            }
+
+            var batch = Take(key, queue);
+            if (batch.Count == 0)
+            {
+                return;
+            }
+
             var sending = sendAsync(batch);
 
             // Otherwise, a slow network would limit the throughput to one batch for each round trip.
@@ -79,5 +97,20 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
         }
 
         return batch;
+    }
+
+    /// <summary>Continues in the global queue of the thread pool. <see cref="Task.Yield"/> would use a caller's own context.</summary>
+    private readonly struct EndOfPoolQueue : INotifyCompletion
+    {
+        public bool IsCompleted => false;
+
+        public EndOfPoolQueue GetAwaiter() => this;
+
+        public void OnCompleted(Action continuation)
+            => ThreadPool.QueueUserWorkItem(static run => run(), continuation, preferLocal: false);
+
+        public void GetResult()
+        {
+        }
     }
 }

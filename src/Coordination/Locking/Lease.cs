@@ -20,6 +20,7 @@ internal abstract class Lease : IAsyncDisposable
     // the first renewal, and stopping a timer is cheaper than stopping a loop.
     private readonly ITimer _timer;
 
+    private CancellationSignal? _lost;
     private bool _mustRenew = true;
     private bool _isRenewing;
     private long _validUntil;
@@ -34,11 +35,9 @@ internal abstract class Lease : IAsyncDisposable
         Telemetry = telemetry;
         _validUntil = ValidUntil(clock, sentAt, Options.Ttl);
         _acquiredAt = clock.GetTimestamp();
-        _timer = Background.Start(() => DeadlineClock.For(clock).CreateTimer(
-            static lease => ((Lease)lease!).OnTimer(),
-            this,
-            Timeout.InfiniteTimeSpan,
-            Timeout.InfiniteTimeSpan));
+
+        // Only the timers of a fake clock capture the caller's ambient data.
+        _timer = clock == TimeProvider.System ? CreateTimer() : Background.Start(CreateTimer);
     }
 
     private enum State
@@ -55,7 +54,7 @@ internal abstract class Lease : IAsyncDisposable
     public int Permit { get; init; }
 
     /// <summary>Gets the source of <see cref="ILease.LostToken"/>.</summary>
-    public CancellationSignal Lost { get; } = new();
+    public CancellationSignal Lost => LazyInitializer.EnsureInitialized(ref _lost, static () => new CancellationSignal());
 
     public bool IsHeld => _state == State.Held && Remaining > TimeSpan.Zero;
 
@@ -192,6 +191,12 @@ internal abstract class Lease : IAsyncDisposable
     protected virtual void OnEnded()
     {
     }
+
+    private ITimer CreateTimer() => DeadlineClock.For(Clock).CreateTimer(
+        static lease => ((Lease)lease!).OnTimer(),
+        this,
+        Timeout.InfiniteTimeSpan,
+        Timeout.InfiniteTimeSpan);
 
     private void OnTimer()
     {

@@ -94,10 +94,22 @@ public sealed record LeaseOptions
     /// </summary>
     internal bool EvenIfFull { get; init; }
 
+    /// <summary>
+    /// Gets a value indicating whether the caller only stands by to replace the holder. Its wait is no contention, so the
+    /// metrics and the dashboard leave it out.
+    /// </summary>
+    internal bool StandsBy { get; init; }
+
     /// <summary>Copies the options, because a lease reads them for as long as it is held.</summary>
     internal static LeaseOptions ValidCopyOf(LeaseOptions? options)
     {
-        var copy = options is null ? Default : options with { };
+        // No caller can change the library's own defaults.
+        if (options is null || ReferenceEquals(options, DefaultOfAcquire))
+        {
+            return options ?? Default;
+        }
+
+        var copy = options with { };
         copy.Validate();
         return copy;
     }

@@ -91,7 +91,7 @@ public sealed class NotDurableException : CoordinationException
     public long Acknowledged { get; }
 
     /// <summary>Gets the result of the write on the primary.</summary>
-    public RedisResult Result { get; }
+    public RedisResult Result { get; private set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether <see cref="Result"/> comes from a retry after a lost reply. A failover
@@ -101,6 +101,14 @@ public sealed class NotDurableException : CoordinationException
 
     /// <summary>Gets a value indicating whether the caller's transaction has changed data. It is false for a lease or a read.</summary>
     internal bool IsMainChange { get; private set; }
+
+    /// <summary>Returns the exception for one of several calls that were sent as one write.</summary>
+    internal NotDurableException WithResult(RedisResult result)
+    {
+        var copy = (NotDurableException)MemberwiseClone();
+        copy.Result = result;
+        return copy;
+    }
 
     // The commits of one batch share an exception.
     internal NotDurableException ForMainChange()

@@ -121,19 +121,33 @@ internal sealed class DurableWriter : IAsyncDisposable
         }
 
         var primary = await _deployment.PrimaryOfAsync(keys, cancellationToken).ConfigureAwait(false);
-        return await primary.TraceAsync(script.Name, WriteAsync).ConfigureAwait(false);
+        var writing = primary.TraceAsync(
+            script.Name,
+            span => WriteAsync(primary, script, keys, arguments, durability, isUnchanged, span, cancellationToken));
+        return await writing.ConfigureAwait(false);
+    }
 
-        async ValueTask<RedisResult> WriteAsync(Activity? span)
+    /// <summary>Runs a script at a level above <see cref="Durability.Memory"/>, without starting a span.</summary>
+    internal async ValueTask<RedisResult> WriteAsync(
+        RedisPrimary primary,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        Durability durability,
+        Predicate<RedisResult>? isUnchanged,
+        Activity? span,
+        CancellationToken cancellationToken)
+    {
+        ObjectDisposedException.ThrowIf(_stopped.IsCancellationRequested, this);
+
+        var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
+        if (!capabilities.HasWait)
         {
-            var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
-            if (!capabilities.HasWait)
-            {
-                throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
-            }
-
-            var write = new DurableWrite(this, durability, isUnchanged, span, cancellationToken);
-            return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
+            throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
         }
+
+        var write = new DurableWrite(this, durability, isUnchanged, span, cancellationToken);
+        return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
     }
 
     internal SharedWait WaitOf(RedisPrimary primary)

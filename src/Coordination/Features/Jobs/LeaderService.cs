@@ -30,7 +30,7 @@ internal sealed class LeaderService(
     private static readonly TimeSpan s_minRecoveryPeriod = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_repeatedFailureWindow = TimeSpan.FromMinutes(5);
 
-    private readonly LeaseOptions _options = options with { WaitTimeout = TimeSpan.FromHours(1) };
+    private readonly LeaseOptions _options = options with { WaitTimeout = TimeSpan.FromHours(1), StandsBy = true };
     private TimeSpan _recoveryPeriod = s_minRecoveryPeriod;
     private long? _lastFailureAt;
 

@@ -42,9 +42,9 @@ public interface ILeaseInspector
 /// once a second, so the number can be two seconds old. With Redlock, it is always 0.
 /// </param>
 /// <param name="LastFencingToken">
-/// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller
-/// acquires the lease or starts to wait for it. If two results contain the same value, no caller has done either in the
-/// meantime.
+/// The highest fencing token so far; 0 if the lease has not been used for ten minutes, or with Redlock for a day. It increases
+/// whenever a caller acquires the lease or starts to wait for it. If two results contain the same value above 0, no caller has
+/// done either in the meantime.
 /// </param>
 public sealed record LeaseStatus(
     string Resource,

@@ -93,6 +93,7 @@ internal sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         LeaseKeys.Validate(resource, options);
         return _telemetry.AcquireAsync(
             resource,
+            options,
             _clock,
             activity => AcquireAsync(resource, options, activity, cancellationToken));
     }
@@ -130,7 +131,7 @@ internal sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
             }
         }
 
-        using var wait = _telemetry.CountWaiter(resource, activity, position: null);
+        using var wait = _telemetry.CountWaiter(waiter, activity, position: null);
         _waiters.Add(waiter);
         try
         {

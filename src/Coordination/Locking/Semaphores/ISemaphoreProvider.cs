@@ -12,7 +12,8 @@ namespace AspireRedis.Coordination;
 /// </para>
 /// <para>
 /// Redis does not store the number of permits. If clients use different numbers for the same semaphore, each client
-/// applies its own limit. In all other respects, permits behave like the leases of <see cref="ISharedLeaseProvider"/>.
+/// applies its own limit. A lower number therefore holds once the callers with the higher one have finished. In all other
+/// respects, permits behave like the leases of <see cref="ISharedLeaseProvider"/>.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
@@ -23,8 +24,8 @@ public interface ISemaphoreProvider
 
     /// <summary>Returns a provider for semaphores with the given number of permits.</summary>
     /// <param name="permits">
-    /// The maximum number of concurrent holders, from 1 to <see cref="MaxPermits"/>. All clients of a
-    /// semaphore must use the same number.
+    /// The maximum number of concurrent holders, from 1 to <see cref="MaxPermits"/>. While clients of a
+    /// semaphore use different numbers, the highest one can apply.
     /// </param>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="permits"/> is out of range.</exception>
     /// <exception cref="ObjectDisposedException">The provider has been disposed.</exception>

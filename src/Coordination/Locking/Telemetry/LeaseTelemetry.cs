@@ -41,7 +41,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     public ILogger Logger { get; } = new SafeLogger<LeaseTelemetry>(logger);
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
-    public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
+    public async Task<ILease?> AcquireAsync(string resource, LeaseOptions options, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
     {
         var source = CoordinationDiagnostics.ActivitySource;
         var activity = source.HasListeners() ? source.StartSafely(SpanName(resource), ActivityKind.Client) : null;
@@ -76,7 +76,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         finally
         {
             // If a listener threw here, the caller would not get the lease, and nobody would release it.
-            Record(activity, outcome, clock.GetElapsedTime(start));
+            Record(activity, outcome, options.StandsBy ? null : clock.GetElapsedTime(start));
             activity.StopSafely();
         }
     }
@@ -93,15 +93,9 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         return CountWaiter(resource, activity, position: null);
     }
 
-    /// <summary>Counts a caller as waiting until the result is disposed.</summary>
-    public Wait CountWaiter(string resource, Activity? activity, int? position)
-    {
-        s_contentions.AddSafely(1, [_kind]);
-        _waiters.Add(resource, 1);
-        activity?.AddEvent(new ActivityEvent("lease.contended"));
-        activity?.SetTag("redis.lock.queue_position", position);
-        return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
-    }
+    /// <summary>Counts a caller as waiting until the result is disposed. Returns null for a caller that only stands by.</summary>
+    public Wait? CountWaiter(LeaseWaiter waiter, Activity? activity, int? position)
+        => waiter.Options.StandsBy ? null : CountWaiter(waiter.Resource, activity, position);
 
     public void Held(TimeSpan time) => s_hold.RecordSafely(time.TotalSeconds, [_kind]);
 
@@ -140,6 +134,15 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         return family is null ? "lease acquire" : $"lease acquire {family}";
     }
 
+    private Wait CountWaiter(string resource, Activity? activity, int? position)
+    {
+        s_contentions.AddSafely(1, [_kind]);
+        _waiters.Add(resource, 1);
+        activity?.AddEvent(new ActivityEvent("lease.contended"));
+        activity?.SetTag("redis.lock.queue_position", position);
+        return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
+    }
+
     private void Describe(Activity? activity, string resource)
     {
         activity?.SetTag("db.system.name", "redis");
@@ -147,11 +150,14 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         activity?.SetTag("redis.lock.resource", resource);
     }
 
-    private void Record(Activity? activity, string outcome, TimeSpan waited)
+    private void Record(Activity? activity, string outcome, TimeSpan? waited)
     {
         activity?.SetTag("redis.lock.outcome", outcome);
-        var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
-        s_wait.RecordSafely(waited.TotalSeconds, [_kind, tag]);
+        if (waited is { } time)
+        {
+            var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
+            s_wait.RecordSafely(time.TotalSeconds, [_kind, tag]);
+        }
     }
 
     /// <summary>The wait of one caller.</summary>

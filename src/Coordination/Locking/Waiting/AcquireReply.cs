@@ -33,6 +33,11 @@ internal readonly record struct AcquireReply
 
     public static AcquireReply Read(RedisResult reply)
     {
+        if (reply.Resp2Type == ResultType.Integer)
+        {
+            return new AcquireReply { FencingToken = (long)reply };
+        }
+
         if ((int)reply[0] == 1)
         {
             return new AcquireReply

@@ -55,6 +55,7 @@ internal sealed class LeaseQueue(LeaseScript script, TimeProvider clock, LeaseTe
         ThrowIfDisposed();
         return telemetry.AcquireAsync(
             resource,
+            options,
             clock,
             activity => AcquireAsync(resource, options, obstacle, activity, cancellationToken));
     }
@@ -167,7 +168,7 @@ internal sealed class LeaseQueue(LeaseScript script, TimeProvider clock, LeaseTe
 
         if (reply.FencingToken is null && mayWait)
         {
-            using var wait = telemetry.CountWaiter(waiter.Resource, activity, reply.QueuePosition);
+            using var wait = telemetry.CountWaiter(waiter, activity, reply.QueuePosition);
             reply = await RetryAsync(waiter, reply, connection, cancellationToken).ConfigureAwait(false);
         }
 

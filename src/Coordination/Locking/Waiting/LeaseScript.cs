@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -17,16 +18,12 @@ internal sealed class LeaseScript
     private readonly RedisValue _wanted;
     private readonly int _limit;
 
-    // Combines concurrent calls into one request. permits.lua does not support this.
-    private readonly ScriptGroup? _group;
+    // Each group combines concurrent calls into one request. permits.lua does not support this.
+    private readonly ConcurrentDictionary<Durability, ScriptGroup> _groups = new();
 
     /// <summary>Initializes a new instance for leases with a single holder.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
-    public LeaseScript(RedisDeployment deployment)
-    {
-        Deployment = deployment;
-        _group = new ScriptGroup(s_exclusiveScript);
-    }
+    public LeaseScript(RedisDeployment deployment) => Deployment = deployment;
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
@@ -128,11 +125,11 @@ internal sealed class LeaseScript
         }
     }
 
-    // A renewal replies with a number, and an acquisition with a list that begins with one.
+    // A renewal replies with a number, and an acquisition with its token or a list that begins with a number.
     private static bool IsRefusal(RedisResult reply)
     {
         var status = reply.Length > 0 ? reply[0] : reply;
-        return (int)status == 0;
+        return (long)status == 0;
     }
 
     private ValueTask<Durability> LevelOfAsync(string operation, LeaseWaiter waiter)
@@ -148,6 +145,12 @@ internal sealed class LeaseScript
 
     private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull, Durability level)
     {
+        if (IsExclusive && !evenIfFull)
+        {
+            var group = _groups.GetOrAdd(level, static (level, script) => script.CreateGroup(level), this);
+            return group.CallAsync(Deployment, keys, arguments);
+        }
+
         var script = IsExclusive ? s_exclusiveScript : s_permitsScript;
         if (evenIfFull)
         {
@@ -159,11 +162,13 @@ internal sealed class LeaseScript
             return new(Writer!.SendAsync(script, keys, arguments, level));
         }
 
-        if (_group is not null && !evenIfFull)
-        {
-            return _group.CallAsync(Deployment, keys, arguments);
-        }
-
         return Deployment.PrimaryOf(keys).EvaluateAsync(script, keys, arguments);
+    }
+
+    private ScriptGroup CreateGroup(Durability level)
+    {
+        return level == Durability.Memory
+            ? new ScriptGroup(s_exclusiveScript) { KeepsCallersTogether = true }
+            : Writer!.CreateGroup(s_exclusiveScript, level);
     }
 }

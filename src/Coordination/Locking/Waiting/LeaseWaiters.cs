@@ -8,11 +8,13 @@ namespace AspireRedis.Coordination;
 internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) : IAsyncDisposable
 {
     private readonly string _id = Guid.NewGuid().ToString("N")[..30];
-    private readonly ConcurrentDictionary<string, (LeaseWaiter Waiter, TaskCompletionSource Removed)> _waiters = new();
+    private readonly ConcurrentDictionary<string, LeaseWaiter> _waiters = new();
+    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     // Each shard has its own channel, because PUBLISH in a script counts only the subscribers on its own server.
     private readonly ConcurrentDictionary<string, LeaseChannel> _channels = new();
     private long _lastOwner;
+    private bool _isDraining;
 
     /// <summary>Returns true if the value of a lease starts with an owner id of this library.</summary>
     public static bool IsOwnerId(string holder)
@@ -23,13 +25,16 @@ internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) :
 
     /// <summary>Returns a unique owner id for a call.</summary>
     /// <remarks>
-    /// Scripts parse this id. The first 32 characters identify the provider. If all of the owner's writes have a
-    /// fencing token, <c>!</c> and the region follow. If the provider uses a channel prefix, <c>@</c> and the prefix in
-    /// hexadecimal follow.
+    /// Scripts parse this id. The first 32 characters identify the provider and the shard, and are part of the channel name.
+    /// If all of the owner's writes have a fencing token, <c>!</c> and the region follow. If the provider uses a channel prefix,
+    /// <c>@</c> and the prefix in hexadecimal follow.
     /// </remarks>
     public string NewOwner(RedisPrimary primary, LeaseOptions options)
     {
-        var owner = $"{ProviderIdAt(primary)}.{Interlocked.Increment(ref _lastOwner):x}";
+        // Each shard needs its own channel, because the nodes of a cluster forward messages to each other. With a shared
+        // channel, each message would arrive once per shard.
+        var shard = Math.Max(0, primary.Index) & 0xff;
+        var owner = $"{_id}{shard:x2}.{Interlocked.Increment(ref _lastOwner):x}";
         if (options.OnlyFencedWrites && primary.Guard is { } guard)
         {
             owner += $"!{guard.OwnerTag}";
@@ -45,30 +50,45 @@ internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) :
     }
 
     public LeaseChannel ChannelOf(LeaseWaiter waiter)
-        => _channels.GetOrAdd(waiter.Owner[..32], static (id, waiters) => waiters.CreateChannel(id), this);
+    {
+        var id = waiter.Owner.AsSpan(0, 32);
+        return _channels.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(id, out var channel)
+            ? channel
+            : _channels.GetOrAdd(id.ToString(), CreateChannel);
+    }
 
-    public void Add(LeaseWaiter waiter) => _waiters[waiter.Owner] = (waiter, new TaskCompletionSource());
+    public void Add(LeaseWaiter waiter) => _waiters[waiter.Owner] = waiter;
 
     public void Remove(LeaseWaiter waiter)
     {
-        _waiters.TryRemove(waiter.Owner, out var entry);
-        entry.Removed.SetResult();
+        _waiters.TryRemove(waiter.Owner, out _);
+        CompleteIfDrained();
     }
 
     /// <summary>Wakes all waiters, waits until they are removed, and unsubscribes.</summary>
     public async ValueTask DisposeAsync()
     {
+        Interlocked.Exchange(ref _isDraining, true);
         WakeAll();
-        await Task.WhenAll(_waiters.Values.Select(entry => entry.Removed.Task)).ConfigureAwait(false);
+        CompleteIfDrained();
+        await _drained.Task.ConfigureAwait(false);
         foreach (var channel in _channels.Values)
         {
             await channel.DisposeAsync().ConfigureAwait(false);
         }
     }
 
+    private void CompleteIfDrained()
+    {
+        if (Volatile.Read(ref _isDraining) && _waiters.IsEmpty)
+        {
+            _drained.TrySetResult();
+        }
+    }
+
     private LeaseChannel CreateChannel(string id) => new(deployment, id, Wake, WakeAll, logger);
 
-    private void Wake(string owner) => _waiters.GetValueOrDefault(owner).Waiter?.Wake();
+    private void Wake(string owner) => _waiters.GetValueOrDefault(owner)?.Wake();
 
     private void WakeAll()
     {
@@ -77,13 +97,4 @@ internal sealed class LeaseWaiters(RedisDeployment deployment, ILogger logger) :
             Wake(owner);
         }
     }
-
-    /// <summary>
-    /// Returns the first 32 characters of the owner ids for a shard, which are also part of the channel name.
-    /// </summary>
-    /// <remarks>
-    /// Each shard needs its own channel, because the nodes of a cluster forward messages to each other. With a shared
-    /// channel, each message would arrive once per shard.
-    /// </remarks>
-    private string ProviderIdAt(RedisPrimary primary) => $"{_id}{Math.Max(0, primary.Index) & 0xff:x2}";
 }

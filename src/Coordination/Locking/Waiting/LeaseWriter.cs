@@ -12,6 +12,10 @@ internal sealed class LeaseWriter(DurableWriter writer, DefaultDurability defaul
         return level == Durability.Region ? Durability.Replica : level;
     }
 
+    /// <summary>Returns a group that combines the concurrent calls of a script at one level.</summary>
+    public ScriptGroup CreateGroup(RedisScript script, Durability level)
+        => new DurableScriptGroup(script, writer, level) { KeepsCallersTogether = true };
+
     /// <exception cref="NotDurableException">Too few replicas acknowledged the call.</exception>
     public Task<RedisResult> SendAsync(RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability level)
         => writer.EvaluateAsync(script, keys, arguments, level, CancellationToken.None);

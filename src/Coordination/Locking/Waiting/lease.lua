@@ -4,6 +4,7 @@
 --
 -- acquire   Takes a free lease, or confirms a hand-off to this owner. Otherwise, adds the owner to the queue, unless the hand-off timeout
 --           is negative. Returns one of these:
+--           * the fencing token as a number, if the lease was free and had no queue
 --           * {1, fencing token, 1 if the lease was handed off, 0}
 --           * {0, ms until the lease expires, position in the queue or -1, value of the lease}
 -- renew     Resets the TTL. Returns 1, or 0 if the lease is lost.
@@ -15,10 +16,24 @@
 -- a star in the queue. The owner becomes the holder, and gets its fencing token, when it calls acquire again.
 --
 -- From each-call.lua: each_call.
--- From mint-token.lua: fence_ttl, mint.
+-- From keep-token.lua: extend_token, shorten_token.
+-- From mint-token.lua: mint.
+-- From read-leases.lua: read_leases_without_queue.
 -- From wake-waiter.lua: provider_of, queue_margin, shorten_waits, wake.
+--@include server-ms
 --@include mint-token
+--@include keep-token
+--@include read-leases
 --@include wake-waiter
+
+-- The release of a lease with at most this TTL in ms leaves the expiry of the last token as it is, which saves three commands.
+local SHORT_TTL = 30000
+
+local time
+local function next_token(fence, in_use)
+  time = time or redis.call('TIME')
+  return mint(fence, time, in_use)
+end
 
 local function owner_of(value) return value and string.match(value, '^[^:]*') end
 
@@ -62,12 +77,23 @@ local function hand_to_first(lease, queue, timeout)
   return timeout
 end
 
+-- The last parameter of each operation is the value of the lease, if the script has read it already and the lease has no queue.
 local operations = {}
 
-function operations.acquire(lease, queue, fence, owner, timeout, ttl)
+-- The leases that one command deletes at the end of the script.
+local released = {}
+
+function operations.acquire(lease, queue, fence, owner, timeout, ttl, value)
 --@unless-region-is-handed-over
-  local value, head = redis.call('GET', lease), first_of(queue)
+  local head
+  if value == nil then value, head = redis.call('GET', lease), first_of(queue) end
 --@free-lease-of-other-region
+  if not value and not head then
+    local token = next_token(fence, tonumber(ttl))
+    redis.call('SET', lease, owner .. ':' .. token, 'PX', ttl)
+    return tonumber(token)
+  end
+
   -- Even a late confirmation is valid if the lease is still free.
   local was_handed = head == '*' .. owner and (not value or value == owner)
   if not was_handed and drop_unconfirmed(queue, head, value) then head = first_of(queue) end
@@ -75,13 +101,15 @@ function operations.acquire(lease, queue, fence, owner, timeout, ttl)
   local is_next = not value and (not head or head == owner)
   if was_handed or is_next or owner_of(value) == owner then
     -- Leave the queue first. When memory is full, Redis rejects SET unless the script has already written something.
-    if head or value then redis.call('ZREM', queue, owner, '*' .. owner) end
-    -- If the value has a token, the lease was granted earlier, but the reply was lost.
-    local token = value and string.match(value, ':(%d+)$') or mint(fence)
-    redis.call('SET', lease, owner .. ':' .. token, 'PX', ttl)
+    redis.call('ZREM', queue, owner, '*' .. owner)
     if head and shorten_waits(queue, ttl) then
       for _, waiter in ipairs(redis.call('ZRANGE', queue, 0, -1)) do wake(waiter) end
     end
+    local in_use = math.max(ttl, redis.call('PTTL', queue))
+    -- If the value has a token, the lease was granted earlier, but the reply was lost.
+    local token = value and string.match(value, ':(%d+)$')
+    if token then extend_token(fence, in_use) else token = next_token(fence, in_use) end
+    redis.call('SET', lease, owner .. ':' .. token, 'PX', ttl)
     return { 1, token, was_handed and 1 or 0, 0 }
   end
 
@@ -89,14 +117,17 @@ function operations.acquire(lease, queue, fence, owner, timeout, ttl)
   timeout = math.abs(timeout)
   -- The lease expired, or a client that does not use the queue released it.
   if not value then hand_to_first(lease, queue, timeout) end
-  -- Tokens always increase, so they also serve as the order of arrival.
-  if may_queue and not redis.call('ZSCORE', queue, owner) then redis.call('ZADD', queue, mint(fence), owner) end
 
   -- This is -1 if another client has set the key without an expiry.
   local left = redis.call('PTTL', lease)
-  -- Keep the queue until this waiter's next attempt. Always write, so that a primary that has become a replica rejects the call.
-  local keep = (left < 0 and 3600000 or left) + queue_margin
-  redis.call('PEXPIRE', queue, string.format('%d', math.max(keep, redis.call('PTTL', queue))))
+  -- Keep the queue until this waiter's next attempt.
+  local keep = math.max((left < 0 and 3600000 or left) + queue_margin, redis.call('PTTL', queue))
+  local joins = may_queue and not redis.call('ZSCORE', queue, owner)
+  -- Tokens always increase, so they also serve as the order of arrival.
+  if joins then redis.call('ZADD', queue, next_token(fence, keep), owner) end
+  -- Always write, so that a primary that has become a replica rejects the call.
+  local has_queue = redis.call('PEXPIRE', queue, string.format('%d', keep)) == 1
+  if has_queue and not joins then extend_token(fence, keep) end
   return { 0, left, redis.call('ZRANK', queue, owner) or -1, value or head }
 end
 
@@ -105,17 +136,29 @@ function operations.renew(lease, _, fence, holder, _, ttl)
   if redis.call('MGET', lease)[1] ~= holder then return 0 end
   redis.call('PEXPIRE', lease, ttl)
   -- The last token must outlive the lease, even if the lease is held for days.
-  redis.call('PEXPIRE', fence, fence_ttl)
+  extend_token(fence, ttl)
   return 1
 end
 
-function operations.release(lease, queue, _, holder, timeout)
+function operations.release(lease, queue, fence, holder, timeout, ttl, value)
+  local is_short = tonumber(ttl) <= SHORT_TTL
+  if value == holder and is_short then
+    released[#released + 1] = lease
+    return 0
+  end
+
   local owner = owner_of(holder)
   local is_holder = owner_of(redis.call('MGET', lease)[1]) == owner
   if is_holder then redis.call('DEL', lease) end
-  if is_holder and not first_of(queue) then return 0 end
+  if is_holder and not first_of(queue) then
+    if not is_short then shorten_token(fence, 0) end
+    return 0
+  end
+
   redis.call('ZREM', queue, owner, '*' .. owner)
-  return is_holder and hand_to_first(lease, queue, timeout) or 0
+  local handoff = is_holder and hand_to_first(lease, queue, timeout) or 0
+  if handoff == 0 and redis.call('EXISTS', queue) == 0 then shorten_token(fence, redis.call('PTTL', lease)) end
+  return handoff
 end
 
 function operations.reassign(lease, queue, _, _, timeout)
@@ -131,6 +174,10 @@ function operations.reassign(lease, queue, _, _, timeout)
 end
 
 --@include each-call
-return each_call(3, function(k, a)
-  return operations[ARGV[a + 1]](KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], ARGV[a + 2], tonumber(ARGV[a + 3]), ARGV[a + 4])
+local values = read_leases_without_queue()
+local replies = each_call(3, function(k, a)
+  local operation = operations[ARGV[a + 1]]
+  return operation(KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], ARGV[a + 2], tonumber(ARGV[a + 3]), ARGV[a + 4], values[k + 1])
 end)
+if released[1] then redis.call('DEL', unpack(released)) end
+return replies

@@ -8,7 +8,7 @@
 -- renew     Resets the TTL. Returns 1, or 0 if the lease is lost.
 -- release   Releases the lease or leaves the queue. Returns the ms until its hand-offs time out, or 0 if it made none.
 -- reassign  Ends hand-offs that were not confirmed in time. Returns the ms until the next pending hand-off times out, or 0 if there is
---           none.
+--           none. It only replaces holders, and never adds to their number.
 --
 -- holders is a sorted set of owners, ordered by the server time in ms at which they expire.
 -- permits is a hash that maps each owner to what it holds: 'x' for an exclusive lease, 's' for a shared lease, 'n' and a number for a
@@ -16,7 +16,8 @@
 -- hand-off yet. The field '=' contains the fencing token of all shared holders, or the total number of permits taken from a limit.
 -- queue is a list of entries in the form WANTED:OWNER.
 --
--- From mint-token.lua: fence_ttl, mint.
+-- From keep-token.lua: extend_token, shorten_token.
+-- From mint-token.lua: mint.
 -- From server-ms.lua: server_ms.
 -- From wake-waiter.lua: provider_of, queue_margin, shorten_waits, wake.
 local holders, permits, queue, fence = unpack(KEYS)
@@ -30,6 +31,7 @@ end
 --@include wake-waiter
 --@include mint-token
 --@include server-ms
+--@include keep-token
 local now = server_ms()
 
 local function is_handed(what) return string.sub(what, 1, 1) == '*' end
@@ -40,6 +42,12 @@ local function sum() return tonumber(redis.call('HGET', permits, '=') or 0) end
 
 local function keep(key, ms)
   if redis.call('PTTL', key) < ms then redis.call('PEXPIRE', key, ms) end
+end
+
+-- Returns the ms until all holders and the queue have expired.
+local function in_use()
+  local last = redis.call('ZRANGE', holders, -1, -1, 'WITHSCORES')
+  return math.max(0, (last[2] or now) - now, redis.call('PTTL', queue))
 end
 
 -- Grants `what` to an owner for the given time in ms. If the owner already holds it, this extends the time.
@@ -65,9 +73,10 @@ end
 
 -- Removes expired holders. If one of them never confirmed its hand-off, its instance is probably dead, frozen or disconnected. All waiters
 -- from that instance are then removed too, so that it delays the others by only one timeout. If it is alive, its waiters join the queue
--- again.
+-- again. Returns true if a holder has expired.
 local function expire()
-  for _, expired in ipairs(redis.call('ZRANGEBYSCORE', holders, '-inf', now)) do
+  local all_expired = redis.call('ZRANGEBYSCORE', holders, '-inf', now)
+  for _, expired in ipairs(all_expired) do
     local what = redis.call('HGET', permits, expired)
     if what and is_handed(what) then
       for _, entry in ipairs(redis.call('LRANGE', queue, 0, -1)) do
@@ -79,6 +88,7 @@ local function expire()
     end
     forget(expired)
   end
+  return #all_expired > 0
 end
 
 -- Returns what an owner can get now, in the format of the permits hash, or nil if the owner has to wait.
@@ -142,7 +152,7 @@ if operation == 'renew' then
   prolong_keys()
   redis.call('ZADD', holders, now + ttl, owner)
   -- The last token must outlive the lease, even if the lease is held for days.
-  if not is_limit then redis.call('PEXPIRE', fence, fence_ttl) end
+  if not is_limit then extend_token(fence, ttl) end
   return 1
 end
 
@@ -150,12 +160,20 @@ if operation == 'release' then
   if not forget(owner) then redis.call('LREM', queue, 1, wanted .. ':' .. owner) end
   expire()
   -- Do this even if the owner was only waiting, because the waiters behind it may now get their leases.
-  return admit() and timeout or 0
+  if admit() then return timeout end
+  if not is_limit then shorten_token(fence, in_use()) end
+  return 0
 end
 
 if operation == 'reassign' then
-  expire()
+  -- A former holder runs this, and the limit may have been lowered since. With its old limit, it would keep a busy semaphore full forever.
+  limit = math.min(limit, is_limit and sum() or redis.call('ZCARD', holders))
+  local has_expired = expire()
   admit()
+  -- The first waiter may want more permits than have expired. It tries again with its own limit.
+  local head = has_expired and is_limit and redis.call('LINDEX', queue, 0)
+  if head then wake(owner_of(head)) end
+
   local left = 0
   local all = redis.call('HGETALL', permits)
   for i = 1, #all, 2 do
@@ -172,10 +190,12 @@ end
 -- tokens.
 local function token_of(what)
   if is_limit then return 1 end
-  if what ~= 's' then return mint(fence) end
+  if what ~= 's' then return mint(fence, nil, in_use()) end
   local token = redis.call('HGET', permits, '=')
-  if not token then
-    token = mint(fence)
+  if token then
+    extend_token(fence, ttl)
+  else
+    token = mint(fence, nil, in_use())
     redis.call('HSET', permits, '=', token)
   end
   return token
@@ -218,5 +238,6 @@ if may_queue then
   end
   -- Keep the queue until this waiter's next attempt.
   keep(queue, left + queue_margin)
+  if not is_limit then extend_token(fence, left + queue_margin) end
 end
 return { 0, left, position, '' }
