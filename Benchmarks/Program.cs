@@ -17,7 +17,7 @@ var selection = new Selection(Option("--only") ?? "");
 ISuite[] suites =
 [
     new AvailabilitySuite(), new BacklogSuite(), new CostsSuite(selection), new FairnessSuite(), new GrowthSuite(selection),
-    new LocksSuite(), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
+    new LocksSuite(selection), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
     new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
 ];
 

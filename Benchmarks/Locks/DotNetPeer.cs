@@ -12,10 +12,12 @@ internal sealed record DotNetPeer(string Name, Func<IConnectionMultiplexer, Func
 {
     private static readonly TimeSpan s_wait = TimeSpan.FromSeconds(60);
 
+    public static DotNetPeer DistributedLock { get; } = new("DistributedLock.Redis", static connection => async resource
+        => await new RedisDistributedLock(resource, connection.GetDatabase()).AcquireAsync(s_wait));
+
     public static IReadOnlyList<DotNetPeer> All { get; } =
     [
-        new("DistributedLock.Redis", static connection => async resource
-            => await new RedisDistributedLock(resource, connection.GetDatabase()).AcquireAsync(s_wait)),
+        DistributedLock,
         new("RedLock.net", static connection =>
         {
             var factory = RedLockFactory.Create([new RedLockMultiplexer(connection)]);

@@ -11,13 +11,11 @@ internal sealed class LockClient : IAsyncDisposable
     private readonly RedisDeployment _deployment;
     private readonly DurableWriter _writer;
 
-    private LockClient(RedisDeployment deployment)
+    private LockClient(RedisDeployment deployment, Durability? durability)
     {
         _deployment = deployment;
         _writer = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
-
-        // The other libraries do not wait for replicas.
-        var defaults = new DefaultDurability(deployment, Durability.Memory);
+        var defaults = new DefaultDurability(deployment, durability);
         Leases = new RedisLeaseProvider(deployment, new(_writer, defaults), TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);
         Commands = new RedisCommands(deployment, _writer, defaults, Leases);
     }
@@ -28,8 +26,10 @@ internal sealed class LockClient : IAsyncDisposable
 
     public IRedisCommands Commands { get; }
 
-    public static async Task<LockClient> ConnectAsync(string connectionString)
-        => new(await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString)));
+    /// <param name="connectionString">The connection string.</param>
+    /// <param name="durability">The level of the leases; null for the library's default. The other libraries wait for no replica.</param>
+    public static async Task<LockClient> ConnectAsync(string connectionString, Durability? durability = Durability.Memory)
+        => new(await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString)), durability);
 
     public async ValueTask DisposeAsync()
     {

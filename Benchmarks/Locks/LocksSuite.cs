@@ -5,13 +5,35 @@ using AspireRedis.Topology;
 namespace AspireRedis.Benchmarks.Locks;
 
 /// <summary>Compares leases with bare script calls. Also measures Redlock, and a lease that 50 clients compete for.</summary>
-internal sealed class LocksSuite : ISuite
+internal sealed class LocksSuite(Selection selection) : ISuite
 {
+    private const string NewNamesPart = "new-names";
+    private const string FixedNamesPart = "fixed-names";
+
     public string Name => "locks";
 
     public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
 
+    public IEnumerable<string> Parts => [FixedNamesPart, NewNamesPart];
+
     public async Task<SuiteResult> RunAsync(bool quick)
+    {
+        var result = selection.Includes(FixedNamesPart) ? await RunFixedNamesAsync(quick) : new SuiteResult([]);
+        if (!selection.Includes(NewNamesPart))
+        {
+            return result;
+        }
+
+        // This part fills its servers with keys, so it has its own.
+        var topology = RedisTopology.Create(Disk.Current.Servers);
+        await using var redis = await LocalRedis.StartAsync(topology);
+        var newNames = await NewNames.RunAsync(topology.ConnectionString, turns: quick ? 15 : 41);
+        return result with { Measurements = [.. result.Measurements, .. newNames] };
+    }
+
+    public Task WorkAsync(string[] arguments) => ContendedLeases.WorkAsync(arguments);
+
+    private async Task<SuiteResult> RunFixedNamesAsync(bool quick)
     {
         var round = TimeSpan.FromSeconds(quick ? 0.5 : 2);
         var window = TimeSpan.FromSeconds(quick ? 5 : 20);
@@ -51,8 +73,6 @@ internal sealed class LocksSuite : ISuite
             => ContendedLeases.RunAsync(name, processes, window, (contenders, start, length)
             => Worker.Start(this, [topology.ConnectionString, Text(contenders), Text(start), Text(length.TotalSeconds), .. library]));
     }
-
-    public Task WorkAsync(string[] arguments) => ContendedLeases.WorkAsync(arguments);
 
     private static string Text(IFormattable value) => value.ToString(null, CultureInfo.InvariantCulture);
 }
