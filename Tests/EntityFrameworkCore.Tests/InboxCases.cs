@@ -151,6 +151,58 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [Fact]
+    public async Task Commit_returns_the_result_of_its_function_and_a_duplicate_has_none()
+    {
+        List<FinalCommitResult<bool>> results = [];
+        var app = await StartAsync(new App
+        {
+            Handle = async (_, context, ledger) => results.Add(await context.CommitAsync(ledger, () => ledger.Notes.AnyAsync())),
+        });
+        await HandleAsync(app);
+
+        app.Redis.Redeliver<Numbered>();
+        await app.Redis.WaitUntilIdleAsync();
+
+        Assert.Equal([true, false], results.Select(result => result.HasCommitted));
+        Assert.False(results[0].Result);
+        Assert.Throws<InvalidOperationException>(() => results[1].Result);
+    }
+
+    [Theory]
+    [InlineData(false, 2)]
+    [InlineData(true, 1)]
+    public async Task Result_is_from_the_run_that_has_committed(bool isOnlyReplyLost, int committedRun)
+    {
+        var runs = 0;
+        FinalCommitResult<int>? commit = null;
+        App app = null!;
+        app = await StartAsync(new App
+        {
+            Retries = true,
+            Handle = async (_, context, ledger) =>
+            {
+                // The search for the commit fails too, so the execution strategy runs the function again.
+                var searches = 0;
+                app.Faults.BeforeConnect = () => Outbox.IsInOwnWork || runs != 1 || ++searches > 1
+                    ? Task.CompletedTask
+                    : throw new TimeoutException();
+                commit = await context.CommitAsync(ledger, async () =>
+                {
+                    await App.AddNoteAsync(ledger, ++runs);
+                    return runs;
+                });
+            },
+        });
+        Action fail = isOnlyReplyLost ? app.Faults.LoseNextCommitReply : app.Faults.FailNextCommit;
+        fail();
+
+        await HandleAsync(app);
+
+        Assert.Equal((2, committedRun), (runs, commit!.Result));
+        Assert.Equal([committedRun], await app.NotesAsync());
+    }
+
+    [Fact]
     public async Task Event_is_not_retried_if_its_handler_throws_after_the_commit()
     {
         var calls = 0;
@@ -389,7 +441,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             Handle = (_, context, ledger) =>
             {
                 counts.Add(context.DeliveryCount);
-                return ledger.Database.ExecuteSqlRawAsync("DELETE FROM missing_table");
+                return context.CommitAsync(ledger, () => ledger.Database.ExecuteSqlRawAsync("DELETE FROM missing_table"));
             },
         });
 
@@ -433,9 +485,11 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             Handle = async (_, context, ledger) => failure = await Record.ExceptionAsync(() => handle(context, ledger)),
         });
 
-        await HandleAsync(app);
+        // A failed final commit fails the attempt although the handler has caught the error, so the wait throws it too.
+        var thrown = await Record.ExceptionAsync(() => HandleAsync(app));
 
         Assert.Contains(reason, Assert.IsType<TException>(failure).Message, StringComparison.Ordinal);
+        Assert.Same(failure, thrown ?? failure);
         Assert.Empty(await app.NotesAsync());
         Assert.Empty(app.Redis.Published<Said>());
     }

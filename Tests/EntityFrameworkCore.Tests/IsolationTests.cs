@@ -33,8 +33,7 @@ public sealed class IsolationTests(PostgresFixture postgres, RedisFixture redis)
     public async Task Event_with_endless_conflicts_is_deferred_without_a_failure()
     {
         List<long> deliveryCounts = [];
-        App app = null!;
-        app = await StartAsync(new App
+        var app = await StartAsync(new App
         {
             Handle = (_, context, ledger) => context.CommitAsync(ledger, async () =>
             {
@@ -42,7 +41,7 @@ public sealed class IsolationTests(PostgresFixture postgres, RedisFixture redis)
                 var note = await ledger.Notes.SingleAsync();
                 if (deliveryCounts.Count <= 8)
                 {
-                    await app.ExecuteAsync("""UPDATE "Notes" SET "Number" = "Number" + 10""");
+                    await postgres.ExecuteAsync(ledger.Database.GetDbConnection().Database, """UPDATE "Notes" SET "Number" = "Number" + 10""");
                 }
 
                 ledger.Entry(note).Property(changed => changed.Number).CurrentValue++;

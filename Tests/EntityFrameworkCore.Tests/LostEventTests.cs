@@ -34,7 +34,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
         await HandleAsync(async (ledger, _) =>
         {
             Publish(ledger);
-            await ledger.Database.ExecuteSqlRawAsync("INSERT INTO Counters VALUES ('a', 1)");
+            await ledger.RunRepeatableAsync(() => ledger.Database.ExecuteSqlRawAsync("INSERT INTO Counters VALUES ('a', 1)"));
         });
 
         await AssertAlarmAsync("Ledger .*SaveChanges .*Publish");
@@ -86,7 +86,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
         {
             Publish(ledger);
             ledger.Update(new Counter { Id = "missing" });
-            await Assert.ThrowsAsync<DbUpdateConcurrencyException>(() => ledger.SaveChangesAsync());
+            await Assert.ThrowsAsync<DbUpdateConcurrencyException>(() => ledger.RunRepeatableAsync(() => ledger.SaveChangesAsync()));
             await SaveNoteAsync(billing);
         });
 
@@ -101,7 +101,7 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
             Publish(ledger);
             ledger.ChangeTracker.Clear();
             ledger.Add(new Note());
-            await ledger.SaveChangesAsync();
+            await ledger.RunRepeatableAsync(() => ledger.SaveChangesAsync());
         });
 
         await AssertNoAlarmAsync(notes: 1);

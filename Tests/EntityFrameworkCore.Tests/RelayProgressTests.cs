@@ -237,19 +237,25 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Save_outside_the_transaction_of_a_final_commit_logs_one_warning()
+    public async Task Save_outside_the_transaction_of_a_final_commit_is_refused_unless_it_is_repeatable()
     {
         App app = null!;
         app = await StartAsync(new App
         {
-            Handle = (_, context, ledger) => context.CommitAsync(ledger, () => app.SaveAsync(other => other.Add(new Note()))),
+            Handle = (message, context, ledger) => context.CommitAsync(ledger, async () =>
+            {
+                await using var other = app.Open();
+                other.Add(new Note { Number = message.Number });
+                await (message.Number == 1 ? other.RunRepeatableAsync(() => other.SaveChangesAsync()) : other.SaveChangesAsync());
+            }),
         });
 
         await app.PublishAsync(1);
         await app.PublishAsync(2);
 
-        await app.Redis.WaitUntilIdleAsync();
-        Assert.Contains("outside its transaction", Assert.Single(app.Problems), StringComparison.Ordinal);
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => app.Redis.WaitUntilIdleAsync());
+        Assert.Contains("outside its transaction", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal([1], await app.NotesAsync());
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]

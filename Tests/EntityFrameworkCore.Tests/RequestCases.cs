@@ -1,6 +1,8 @@
 using System.Text.Json;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Http;
+using Microsoft.EntityFrameworkCore.Storage;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
@@ -155,7 +157,7 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Cleanup_for_the_results_of_steps_also_deletes_old_requests()
+    public async Task Cleanup_for_the_results_of_steps_can_read_the_rows_of_requests()
     {
         var service = await StartAsync();
         await service.PostAsync();
@@ -218,15 +220,152 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Without_the_database_a_commit_in_Redis_works_but_a_refusal_is_not_sent()
+    public async Task Without_the_database_a_refusal_is_not_sent()
     {
         var service = await StartAsync();
-        service.Faults.BeforeConnect = () => throw new IOException();
-        service.Endpoint = async (request, _) => await request.CommitAsync(_ => Task.FromResult("done"));
-        Assert.Equal(new Reply(200, "done"), await service.PostAsync("in-redis"));
+        service.Endpoint = (_, _) =>
+        {
+            service.Faults.BeforeConnect = () => throw new IOException();
+            return Task.FromResult(Results.Conflict());
+        };
 
-        service.Endpoint = (_, _) => Task.FromResult(Results.Conflict());
         Assert.Equal(503, (await service.PostAsync()).Status);
+    }
+
+    [Fact]
+    public async Task Error_response_with_unsaved_changes_commits_nothing_and_names_both_remedies()
+    {
+        var service = await StartAsync();
+        IResult[] errors = [Results.BadRequest(), Results.Conflict("sold out"), Results.StatusCode(503), new LateStatus(409)];
+        Action<Ledger>[] changes = [ledger => ledger.Add(new Note()), ledger => ledger.Publish(new Sold("chair"))];
+        foreach (var (error, change) in errors.SelectMany(error => changes.Select(change => (error, change))))
+        {
+            service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, async () =>
+            {
+                ledger.Add(new Note());
+                await ledger.SaveChangesAsync();
+                change(ledger);
+                return error;
+            });
+
+            Assert.Equal(500, (await service.PostAsync()).Status);
+            Assert.Matches(@"SaveChanges to keep .* ChangeTracker\.Clear\(\) to drop", service.LastError);
+        }
+
+        await service.Redis.WaitUntilIdleAsync();
+        Assert.Empty(await service.SalesAsync());
+        Assert.Empty(await service.ReadAsync(ledger => ledger.Inbox));
+        Assert.Empty(service.Redis.Published<Sold>());
+    }
+
+    [Fact]
+    public async Task Half_made_change_that_the_database_would_refuse_still_names_the_remedies()
+    {
+        var service = await StartAsync();
+        service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, () =>
+        {
+            ledger.Update(new Counter { Id = "missing" });
+            return Task.FromResult(Results.Conflict());
+        });
+
+        Assert.Equal(500, (await service.PostAsync()).Status);
+        Assert.Contains("ChangeTracker.Clear()", service.LastError, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Error_response_is_stored_unless_it_is_transient_and_nothing_was_saved()
+    {
+        var service = await StartAsync();
+        await service.PostAsync("first");
+        await using var scope = service.Services.CreateAsyncScope();
+        var schema = scope.ServiceProvider.GetRequiredService<Ledger>().Model.GetDefaultSchema();
+        var update = schema is null ? "UPDATE Notes SET number = number + 1" : $"UPDATE {schema}.\"Notes\" SET number = number + 1";
+        var returning = $"{update} RETURNING number";
+        await RunAsync(service, ledger => ledger.RunRepeatableAsync(() => SetAsync(ledger.Notes, 0)));
+        (Func<Ledger, Task> Write, bool IsSaved, bool Changes)[] functions =
+        [
+            (ledger => ledger.Notes.CountAsync(), false, false),
+            (ledger => ledger.Database.ExecuteSqlRawAsync("SELECT 1"), false, false),
+            (ledger => SetAsync(ledger.Notes.Where(note => note.Id < 0), 1), false, false),
+            (ledger => ChangeAsync(ledger, () => Task.Run(ledger.ChangeTracker.Clear)), false, false),
+            (ledger => RunPlainSqlAsync(ledger), false, true),
+            (ledger => ChangeAsync(ledger, () => ledger.SaveChangesAsync()), true, true),
+            (ledger => ledger.Notes.ExecuteUpdateAsync(set => set.SetProperty(note => note.Number, note => note.Number + 1)), true, true),
+            (ledger => ledger.Database.ExecuteSqlRawAsync(update), true, true),
+            (ledger => ledger.Database.SqlQueryRaw<long>(returning).ToListAsync(), true, true),
+        ];
+        var expected = 0L;
+        foreach (var status in new[] { 408, 409, 429, 503 })
+        {
+            foreach (var (write, isSaved, changes) in functions)
+            {
+                var key = $"{Guid.NewGuid()}";
+                var error = new Reply(status, "no");
+                var isStored = isSaved || status == 409;
+                expected += isStored && changes ? 1 : 0;
+                service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, async () =>
+                {
+                    await write(ledger);
+                    return Results.Text("no", statusCode: status);
+                });
+                Assert.Equal(error, await service.PostAsync(key));
+
+                service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, () => Task.FromResult("yes"));
+                Assert.Equal(isStored ? error.Replayed : new Reply(200, "yes"), await service.PostAsync(key));
+                Assert.Equal(expected, Assert.Single(await service.SalesAsync()).Number);
+            }
+        }
+
+        static Task SetAsync(IQueryable<Note> notes, long number) => notes.ExecuteUpdateAsync(set => set.SetProperty(n => n.Number, number));
+
+        static async Task ChangeAsync(Ledger ledger, Func<Task> finish)
+        {
+            var note = await ledger.Notes.AsTracking().SingleAsync();
+            ledger.Entry(note).Property(changed => changed.Number).CurrentValue++;
+            await finish();
+        }
+
+        async Task RunPlainSqlAsync(Ledger ledger)
+        {
+            await using var command = ledger.Database.GetDbConnection().CreateCommand();
+            command.Transaction = ledger.Database.CurrentTransaction!.GetDbTransaction();
+            command.CommandText = update;
+            await command.ExecuteNonQueryAsync();
+        }
+    }
+
+    [Fact]
+    public async Task Refusal_with_an_open_connection_saves_nothing_that_its_endpoint_has_left()
+    {
+        var service = await StartAsync();
+        service.Endpoint = async (_, ledger) =>
+        {
+            await ledger.Database.BeginTransactionAsync();
+            ledger.Add(new Note());
+            await ledger.RunRepeatableAsync(() => ledger.SaveChangesAsync());
+            ledger.Add(new Note());
+            return Results.NotFound();
+        };
+
+        Assert.Equal(404, (await service.PostAsync()).Status);
+
+        Assert.Empty(await service.SalesAsync());
+        Assert.Single(await service.ReadAsync(ledger => ledger.Inbox));
+    }
+
+    [Fact]
+    public async Task Relay_that_starts_days_later_deletes_only_the_expired_responses()
+    {
+        var service = await StartAsync();
+        await service.PostAsync();
+        await service.Redis.WaitUntilIdleAsync();
+        var later = await StartAsync(new SalesService { Redis = new(new TestClock(service.Redis.Clock.GetUtcNow().AddDays(3))) });
+        var reply = await later.PostAsync("recent");
+
+        await UntilRowsRemainAsync(later, 1);
+
+        var withoutKeys = await StartAsync(new SalesService { Redis = new(new TestClock(later.Redis.Clock.GetUtcNow())) });
+        Assert.Equal(reply.Replayed, await withoutKeys.PostAsync("recent"));
     }
 
     /// <summary>Runs code in a new request, and returns its exception.</summary>
@@ -257,5 +396,11 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
         await service.StartAsync(database.Use);
         _services.Add(service);
         return service;
+    }
+
+    /// <summary>A result whose status is unknown until it is rendered.</summary>
+    private sealed class LateStatus(int status) : IResult
+    {
+        public Task ExecuteAsync(HttpContext httpContext) => Results.StatusCode(status).ExecuteAsync(httpContext);
     }
 }

@@ -1,5 +1,8 @@
+using System.Data;
 using System.Text.RegularExpressions;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Npgsql;
 using StackExchange.Redis;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
@@ -165,6 +168,86 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
         Assert.Equal(503, (await service.PostAsync()).Status);
         Assert.Equal(new Reply(200, "1"), await service.PostAsync());
         Assert.Equal(11, Assert.Single(await service.SalesAsync()).Number);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Two_serializable_requests_book_one_room_once()
+    {
+        await using var service = new SalesService();
+        await service.StartAsync(options => options.UseNpgsql(_database));
+        var readers = 0;
+        service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, () => BookAsync(ledger), IsolationLevel.Serializable);
+
+        var replies = await Task.WhenAll(service.PostAsync("ann"), service.PostAsync("bob"));
+
+        Assert.Equal([200, 409], replies.Select(reply => reply.Status).Order());
+        Assert.Single(await service.SalesAsync());
+
+        async Task<IResult> BookAsync(Ledger ledger)
+        {
+            var isTaken = await ledger.Notes.AnyAsync(note => note.Number == 7);
+            Interlocked.Increment(ref readers);
+            await Eventually.TrueAsync(() => Volatile.Read(ref readers) >= 2, "both requests have read");
+            if (isTaken)
+            {
+                return Results.Conflict();
+            }
+
+            ledger.Add(new Note { Number = 7 });
+            return Results.Ok();
+        }
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Pooled_context_that_the_release_check_has_used_holds_no_connection_after_a_query()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var service = await StartAsync(servers);
+        var factory = service.Services.GetRequiredService<IDbContextFactory<Ledger>>();
+        var ledgers = Enumerable.Range(0, 8).Select(_ => factory.CreateDbContext()).ToList();
+
+        foreach (var ledger in ledgers)
+        {
+            await using var disposal = ledger;
+            await ledger.Notes.AnyAsync();
+            Assert.Equal(ConnectionState.Closed, ledger.Database.GetDbConnection().State);
+        }
+    }
+
+    [ProgramTheory(RequiredProgram.PostgreSql)]
+    [InlineData("nobody")]
+    [InlineData("endpoint")]
+    [InlineData("middleware")]
+    public async Task Sixty_refused_clients_get_their_404_from_a_pool_of_twenty(string opener)
+    {
+        const int PoolSize = 20;
+        var pooled = $"{_database};Pooling=true;Maximum Pool Size={PoolSize}";
+        var holders = 0;
+        var service = new SalesService
+        {
+            Prepare = http => opener == "middleware" ? HoldAsync(http.RequestServices.GetRequiredService<Ledger>()) : Task.CompletedTask,
+            Endpoint = async (_, ledger) =>
+            {
+                await (opener == "endpoint" ? HoldAsync(ledger) : Task.CompletedTask);
+                return await ledger.Notes.AnyAsync() ? Results.Ok() : Results.NotFound();
+            },
+        };
+        await service.StartAsync(options => options.UseNpgsql(pooled));
+
+        var replies = await Task.WhenAll(Enumerable.Range(0, 60).Select(client => service.PostAsync($"key-{client}")));
+
+        await service.DisposeAsync();
+        await using var connection = new NpgsqlConnection(pooled);
+        NpgsqlConnection.ClearPool(connection);
+        Assert.All(replies, reply => Assert.Equal(404, reply.Status));
+
+        async Task HoldAsync(Ledger ledger)
+        {
+            await ledger.Database.OpenConnectionAsync();
+            await ledger.Database.ExecuteSqlRawAsync("SET app.tenant = 'a;b'");
+            Interlocked.Increment(ref holders);
+            await Eventually.TrueAsync(() => Volatile.Read(ref holders) >= PoolSize, "requests hold all connections");
+        }
     }
 
     /// <summary>Repeats a request as a client does, until it gets a final answer.</summary>

@@ -1,8 +1,10 @@
+using AspireRedis.Testing;
 using Microsoft.EntityFrameworkCore.Infrastructure;
 using Microsoft.EntityFrameworkCore.Metadata;
 using Microsoft.EntityFrameworkCore.Migrations;
 using Microsoft.EntityFrameworkCore.Migrations.Operations;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
@@ -23,6 +25,54 @@ public sealed class SetupTests
         Assert.Equal(
             ["Counters", "Notes", "redis_inbox", "redis_outbox", "redis_outbox_locks"],
             operations.OfType<CreateTableOperation>().Select(table => table.Name).Order(StringComparer.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("single")]
+    [InlineData("first")]
+    [InlineData("all")]
+    [InlineData("with the options")]
+    public async Task Test_can_replace_PostgreSQL_with_SQLite_and_keeps_the_outbox(string removed)
+    {
+        using var database = TestDatabase.Sqlite();
+        var builder = TestHost.CreateBuilder();
+        var services = builder.Services.AddDbContext<Ledger>(options => options.UseNpgsql());
+        services.AddRedisCoordinationCore().NamedAfterHost().AddOutboxAndInbox<Ledger>("ledger").AddHandler<Numbered, NoteHandler>("notes");
+
+        _ = removed switch
+        {
+            "single" => (object)services.Remove(services.Single(IsConfiguration)),
+            "first" => services.Remove(services.First(IsConfiguration)),
+            "all" => services.RemoveAll<IDbContextOptionsConfiguration<Ledger>>(),
+            _ => services.RemoveAll<IDbContextOptionsConfiguration<Ledger>>().RemoveAll<DbContextOptions<Ledger>>(),
+        };
+        services.UseInMemoryRedis().AddDbContext<Ledger>(database.Use);
+        using var host = builder.Build();
+        await using var scope = host.Services.CreateAsyncScope();
+        var ledger = scope.ServiceProvider.GetRequiredService<Ledger>();
+        await ledger.Database.EnsureCreatedAsync();
+        await host.StartAsync();
+        ledger.Publish(new Numbered("a", 1));
+        await ledger.SaveChangesAsync();
+        await host.Services.GetRequiredService<InMemoryRedis>().WaitUntilIdleAsync();
+        await host.StopAsync();
+
+        Assert.Equal(1, (await ledger.Notes.SingleAsync()).Number);
+
+        static bool IsConfiguration(ServiceDescriptor service) => service.ServiceType == typeof(IDbContextOptionsConfiguration<Ledger>);
+    }
+
+    [Fact]
+    public void Provider_that_is_not_relational_is_refused_by_name()
+    {
+        var services = new ServiceCollection().AddDbContext<Ledger>(
+            options => ((IDbContextOptionsBuilderInfrastructure)options).AddOrUpdateExtension(new DocumentProvider()));
+        services.AddRedisCoordinationCore().AddOutboxAndInbox<Ledger>("ledger");
+        using var provider = services.BuildServiceProvider();
+
+        var refusal = Assert.Throws<InvalidOperationException>(() => provider.GetRequiredService<Ledger>().Model);
+
+        Assert.Matches($"Ledger .* provider is {typeof(DocumentProvider).Assembly.GetName().Name}.* SQLite", refusal.Message);
     }
 
     [Fact]
@@ -51,5 +101,38 @@ public sealed class SetupTests
 
         Assert.Throws<ArgumentOutOfRangeException>(
             "MaxLag", () => redis.AddOutboxAndInbox<Ledger>("ledger", options => options.MaxLag = TimeSpan.Zero));
+    }
+
+    private sealed class NoteHandler(Ledger ledger) : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+            => App.NoteAsync(message, context, ledger);
+    }
+
+    /// <summary>Stands for a provider such as EF Core's in-memory database.</summary>
+    private sealed class DocumentProvider : IDbContextOptionsExtension
+    {
+        public DbContextOptionsExtensionInfo Info => new ProviderInfo(this);
+
+        public void ApplyServices(IServiceCollection services) => new EntityFrameworkServicesBuilder(services).TryAddCoreServices();
+
+        public void Validate(IDbContextOptions options)
+        {
+        }
+    }
+
+    private sealed class ProviderInfo(IDbContextOptionsExtension extension) : DbContextOptionsExtensionInfo(extension)
+    {
+        public override bool IsDatabaseProvider => true;
+
+        public override string LogFragment => "";
+
+        public override int GetServiceProviderHashCode() => 0;
+
+        public override bool ShouldUseSameServiceProvider(DbContextOptionsExtensionInfo other) => other is ProviderInfo;
+
+        public override void PopulateDebugInfo(IDictionary<string, string> debugInfo)
+        {
+        }
     }
 }

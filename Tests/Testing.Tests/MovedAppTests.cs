@@ -4,7 +4,10 @@ using AspireRedis.Harness;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.TestHost;
+using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Infrastructure;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using MovedApp;
 
@@ -114,10 +117,31 @@ public sealed class MovedAppTests : IDisposable
         using var http = await SignInAsync("north", "ann");
 
         await http.PostAsync("/orders?quantity=2", content: null);
-        await Redis.WaitUntilIdleAsync();
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => Redis.WaitUntilIdleAsync());
 
+        Assert.Matches("OrdersDb.*StockDb", refusal.Message);
         Assert.Matches("OrdersDb.*StockDb", Assert.Single(Redis.DeadLetters()).Reason);
         Assert.Equal("100", await http.GetStringAsync("/stock"));
+    }
+
+    [Fact]
+    public async Task Context_whose_database_a_test_has_replaced_keeps_its_outbox()
+    {
+        var file = Path.Combine(_directory.Path, "replaced.db");
+        Start(services =>
+        {
+            #region replace-database
+            services.RemoveAll<IDbContextOptionsConfiguration<OrdersDb>>();
+            services.AddDbContext<OrdersDb>(options => options.UseSqlite($"Data Source={file};Pooling=false"));
+            #endregion
+        });
+        using var http = await SignInAsync("north", "ann");
+
+        await http.PostAsync("/orders?quantity=2", content: null);
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Equal("98", await http.GetStringAsync("/stock"));
+        Assert.Equal((true, false), (File.Exists(file), File.Exists(Path.Combine(_directory.Path, "orders.db"))));
     }
 
     public void Dispose()

@@ -39,7 +39,7 @@ public static class InboxExtensions
         DbContext database,
         Func<Task> transaction,
         CancellationToken cancellationToken = default)
-        => CommitAttemptAsync(context, database, transaction, level: null, cancellationToken);
+        => CommitWithoutResultAsync(context, database, transaction, level: null, cancellationToken);
 
     /// <summary>Makes the final commit of a handler or a job at the given isolation level.</summary>
     /// <inheritdoc cref="CommitAsync(AttemptContext, DbContext, Func{Task}, CancellationToken)"/>
@@ -47,6 +47,26 @@ public static class InboxExtensions
         this AttemptContext context,
         DbContext database,
         Func<Task> transaction,
+        IsolationLevel isolationLevel,
+        CancellationToken cancellationToken = default)
+        => CommitWithoutResultAsync(context, database, transaction, isolationLevel, cancellationToken);
+
+    /// <summary>Makes the final commit of a handler or a job as one SQL transaction, and returns the result of its function.</summary>
+    /// <returns>Whether this call has committed and, if it has, the result of the run that was committed.</returns>
+    /// <inheritdoc cref="CommitAsync(AttemptContext, DbContext, Func{Task}, CancellationToken)"/>
+    public static Task<FinalCommitResult<TResult>> CommitAsync<TResult>(
+        this AttemptContext context,
+        DbContext database,
+        Func<Task<TResult>> transaction,
+        CancellationToken cancellationToken = default)
+        => CommitAttemptAsync(context, database, transaction, level: null, cancellationToken);
+
+    /// <summary>Makes the final commit of a handler or a job at the given isolation level, and returns its function's result.</summary>
+    /// <inheritdoc cref="CommitAsync{TResult}(AttemptContext, DbContext, Func{Task{TResult}}, CancellationToken)"/>
+    public static Task<FinalCommitResult<TResult>> CommitAsync<TResult>(
+        this AttemptContext context,
+        DbContext database,
+        Func<Task<TResult>> transaction,
         IsolationLevel isolationLevel,
         CancellationToken cancellationToken = default)
         => CommitAttemptAsync(context, database, transaction, isolationLevel, cancellationToken);
@@ -105,10 +125,13 @@ public static class InboxExtensions
         CancellationToken cancellationToken = default)
         => CommitUndoAsync(context, database, transaction, isolationLevel, cancellationToken);
 
-    /// <summary>Lets an idempotent request save a context outside its final commit, because repeating these writes does no harm.</summary>
+    /// <summary>
+    /// Lets a handler, a job, a step or an idempotent request save a context outside its final commit, because repeating
+    /// these writes does no harm.
+    /// </summary>
     /// <remarks>
     /// The writes take effect in each attempt, and stay if it fails. <c>SaveChanges</c> also saves the changes that the context
-    /// has tracked before. In other code, this method only calls the function.
+    /// has tracked before. To save several contexts, nest the calls. In other code, this method only calls the function.
     /// </remarks>
     /// <param name="database">The context that the function may save.</param>
     /// <param name="write">The function that calls <c>SaveChanges</c>, <c>ExecuteUpdate</c> or a similar method.</param>
@@ -116,31 +139,50 @@ public static class InboxExtensions
     {
         ArgumentNullException.ThrowIfNull(database);
         ArgumentNullException.ThrowIfNull(write);
-        return RequestSaveGuard.AllowAsync(database, write);
+        return SaveGuard.AllowAsync(database, write);
     }
 
-    private static Task<bool> CommitAttemptAsync(
+    private static async Task<bool> CommitWithoutResultAsync(
         AttemptContext context, DbContext database, Func<Task> function, IsolationLevel? level, CancellationToken token)
+    {
+        ArgumentNullException.ThrowIfNull(function);
+        var commit = await CommitAttemptAsync(context, database, ChangeAsync, level, token).ConfigureAwait(false);
+        return commit.HasCommitted;
+
+        async Task<object?> ChangeAsync()
+        {
+            await function().ConfigureAwait(false);
+            return null;
+        }
+    }
+
+    private static Task<FinalCommitResult<T>> CommitAttemptAsync<T>(
+        AttemptContext context, DbContext database, Func<Task<T>> function, IsolationLevel? level, CancellationToken token)
     {
         ArgumentNullException.ThrowIfNull(context);
         ArgumentNullException.ThrowIfNull(function);
+        TransactionFunction.Validate<T>(_ => function());
         if (context is not (EventContext or RecurringJobContext))
         {
-            throw new InvalidOperationException("A batch cannot commit in SQL. Implement IEventHandler instead of IBatchHandler.");
+            throw Misuse.Create(
+                "A batch cannot commit in SQL. Implement IEventHandler instead of IBatchHandler. "
+                + "Only if the writes may repeat, make them inside database.RunRepeatableAsync(...).");
         }
 
         var delivery = context.Attempt;
+        Dictionary<Guid, T> results = [];
         return delivery.RunFinalCommitAsync(async () =>
         {
-            var id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp);
-            var commit = new SqlCommit(database, id, level, delivery.Token);
-            var mark = await commit.RunAsync(ChangeAsync, token).ConfigureAwait(false);
-            return mark.CommitId == commit.CommitId;
+            var key = new InboxKey(delivery.Mark.DeliveryId) { IsGivingUp = delivery.IsGivingUp };
+            var commit = new InboxCommit(database, key, level, ChangeAsync) { Lost = delivery.Token };
+            var entry = await InboxOf(database).CommitAsync(commit, token).ConfigureAwait(false);
+            var hasCommitted = results.TryGetValue(entry.CommitId, out var result);
+            return new FinalCommitResult<T>(hasCommitted, result!);
         });
 
-        async Task<string?> ChangeAsync()
+        async Task<string?> ChangeAsync(IInboxRun run)
         {
-            await function().ConfigureAwait(false);
+            results[run.CommitId] = await function().ConfigureAwait(false);
             return null;
         }
     }
@@ -187,12 +229,14 @@ public static class InboxExtensions
     {
         return step.Work.RunFinalCommitAsync(async () =>
         {
-            var commit = new SqlCommit(database, InboxMark.IdOf(step.Id), level, step.Token);
-            var mark = await commit.RunAsync(ChangeAsync, token).ConfigureAwait(false);
-            step.Accept(new InboxEntry(mark.Result));
+            var commit = new InboxCommit(database, new InboxKey(step.Id), level, ChangeAsync) { Lost = step.Token };
+            var entry = await InboxOf(database).CommitAsync(commit, token).ConfigureAwait(false);
+            step.Accept(entry);
             return step.Decode();
         });
 
-        async Task<string?> ChangeAsync() => step.Encode(await function().ConfigureAwait(false));
+        async Task<string?> ChangeAsync(IInboxRun run) => step.Encode(await function().ConfigureAwait(false));
     }
+
+    private static Inbox InboxOf(DbContext database) => PendingEvents.Of(database).Outbox.Inbox;
 }

@@ -1,3 +1,5 @@
+using System.Data;
+using System.Data.Common;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Queue;
 
@@ -22,11 +24,31 @@ internal sealed class ObservedWork
     private readonly Lock _lock = new();
     private readonly HashSet<Type> _writers = [];
     private readonly Dictionary<OutboxEvent, Unsaved> _unsaved = [];
+    private readonly List<(Type Context, DbConnection Connection)> _opened = [];
     private volatile bool _hasEnded;
     private bool _hasSucceeded;
 
     /// <summary>Gets the work that the calling code belongs to; null if there is none.</summary>
     public static ObservedWork? Current => s_current.Value is { _hasEnded: false } work && !Outbox.IsInOwnWork ? work : null;
+
+    /// <summary>Notes that a context of the given class has opened its connection.</summary>
+    public void NoteConnection(Type context, DbConnection connection)
+    {
+        lock (_lock)
+        {
+            _opened.RemoveAll(opened => opened.Connection == connection || opened.Connection.State == ConnectionState.Closed);
+            _opened.Add((context, connection));
+        }
+    }
+
+    /// <summary>Returns true if a connection is still open that a context of the given class has opened in this work.</summary>
+    public bool HoldsConnection(Type context)
+    {
+        lock (_lock)
+        {
+            return _opened.Exists(opened => opened.Context.IsAssignableTo(context) && opened.Connection.State == ConnectionState.Open);
+        }
+    }
 
     public void NoteSavedData(IEnumerable<Type> contexts)
     {

@@ -21,7 +21,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions, bool UsesNameAsKey), PartitionLayout> _layouts = new();
     private readonly Dictionary<string, long> _nextLogTimes = [];
 
-    /// <summary>Gets a value indicating whether the calling code is inside <see cref="UseAsync"/>.</summary>
+    /// <summary>Gets a value indicating whether the calling code is inside <see cref="UseAsync"/> or <see cref="BorrowAsync"/>.</summary>
     public static bool IsInOwnWork => s_isInOwnWork.Value;
 
     public string Name => name;
@@ -51,8 +51,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <summary>Gets the rows of each stream that Redis still notes, but the database has deleted. Only the relay uses them.</summary>
     public Dictionary<string, HashSet<RelayedRow>> DeletedRows { get; } = [];
 
-    /// <summary>Gets the contexts that <see cref="SqlCommit.WarnIfSavedOutside"/> has reported.</summary>
-    public ConcurrentDictionary<Type, bool> OutsideWriters { get; } = [];
+    public Inbox Inbox => field ??= new Inbox(this);
 
     public RelayedTable Table => field ??= new RelayedTable(this);
 
@@ -145,6 +144,16 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 
             return await work(database, timeout.Token).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Runs work with a context of the application, and cancels it after <see cref="OutboxOptions.DatabaseTimeout"/>.</summary>
+    /// <remarks>It waits for the end of cancelled work, because the application may use the context again.</remarks>
+    public async Task<T> BorrowAsync<T>(DbContext database, Func<DbContext, CancellationToken, Task<T>> work, CancellationToken token)
+    {
+        s_isInOwnWork.Value = true;
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(token);
+        timeout.CancelAfter(options.DatabaseTimeout);
+        return await work(database, timeout.Token).ConfigureAwait(false);
     }
 
     public Task<bool> HasDueEventsAsync(CancellationToken cancellationToken) => UseAsync(

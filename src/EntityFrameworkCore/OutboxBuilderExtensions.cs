@@ -59,15 +59,8 @@ public static class OutboxBuilderExtensions
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
         services.TryAddSingleton<IWorkObserver, ObservedWork.Observer>();
-        services.AddSingleton<IInbox>(provider => new Inbox(OutboxOf(provider)));
-        services.TryAddSingleton<IRequestInbox, RequestInbox>();
-        services.ConfigureDbContext<TContext>((provider, database) =>
-        {
-            var extension = new OutboxOptionsExtension(OutboxOf(provider));
-            ((IDbContextOptionsBuilderInfrastructure)database).AddOrUpdateExtension(extension);
-        });
-        services.TryAddEnumerable(
-            ServiceDescriptor.Singleton(typeof(IDbContextOptionsConfiguration<>), typeof(TransactionInterceptor<>)));
+        services.AddSingleton<IInbox>(provider => OutboxOf(provider).Inbox);
+        services.TryAddEnumerable(ServiceDescriptor.Singleton(typeof(IDbContextOptionsConfiguration<>), typeof(ContextConfiguration<>)));
         var health = services.AddHealthChecks();
         if (DocumentGenerator.IsRunning)
         {

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.EntityFrameworkCore.Diagnostics;
 using Microsoft.EntityFrameworkCore.Infrastructure;
 using Microsoft.Extensions.DependencyInjection;
@@ -16,7 +17,6 @@ internal sealed class OutboxOptionsExtension(Outbox outbox) : IDbContextOptionsE
         services.AddScoped(QuietLoggerFactory.Create);
         services.AddScoped<PendingEvents>();
         services.AddScoped<IResettableService, PendingEvents>(provider => provider.GetRequiredService<PendingEvents>());
-        services.AddSingleton<IInterceptor, RequestSaveGuard>();
 
         // As a service, it runs before the application's interceptors, which could hide a failure from it by throwing.
         services.AddSingleton<IInterceptor, SaveInterceptor>();
@@ -24,6 +24,15 @@ internal sealed class OutboxOptionsExtension(Outbox outbox) : IDbContextOptionsE
 
     public void Validate(IDbContextOptions options)
     {
+        var provider = options.Extensions.FirstOrDefault(extension => extension.Info.IsDatabaseProvider);
+        if (provider is null or RelationalOptionsExtension)
+        {
+            return;
+        }
+
+        throw Misuse.Create(
+            $"{outbox.ContextType.Name} has an outbox and an inbox, which need the transactions of a relational database, but its "
+            + $"provider is {provider.GetType().Assembly.GetName().Name}. In a test, use SQLite with a file.");
     }
 
     private sealed class ExtensionInfo(IDbContextOptionsExtension extension) : DbContextOptionsExtensionInfo(extension)

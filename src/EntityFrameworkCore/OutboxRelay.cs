@@ -18,10 +18,8 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
 {
     private const int MaxBatchRows = 500;
     private const int MaxBatchLength = 4_000_000;
-    private const int MaxDeletedRows = 5000;
     private const long MinRetryMilliseconds = 1000;
     private const long MaxRetryMilliseconds = 300_000;
-    private const long CleanupOverlapMilliseconds = 300_000;
 
     // The relay waits in real time even in a test, because the database does not follow a fake clock.
     private static readonly TimeSpan s_minFailurePause = TimeSpan.FromSeconds(1);
@@ -29,9 +27,6 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
 
     // Retries are due at whole seconds, so the relay need not search for them again in the same second.
     private long _secondWithoutRetries;
-
-    // The time when the last cleanup began; null before the first one.
-    private long? _cleanedAt;
 
     public Task HandleAsync(OutboxWake message, CancellationToken cancellationToken)
         => message.Name == outbox.Name ? WakeAsync() : Task.CompletedTask;
@@ -44,10 +39,11 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         await using var disposal = subscription.ConfigureAwait(false);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
         var clock = outbox.Store.Clock;
+        var cleaner = new InboxCleaner(outbox);
         outbox.HasRelay = true;
 
         var polling = Loop.EveryAsync(outbox.Options.PollInterval, clock, WakeAsync, Log, ending.Token);
-        var cleaning = Loop.EveryAsync(TimeSpan.FromMinutes(1), clock, () => CleanAsync(ending.Token), Log, ending.Token);
+        var cleaning = Loop.EveryAsync(TimeSpan.FromMinutes(1), clock, () => cleaner.CleanAsync(ending.Token), Log, ending.Token);
         try
         {
             while (true)
@@ -249,39 +245,5 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
 
         return database.StoredRows(rows).ExecuteUpdateAsync(
             set => set.SetProperty(row => row.RetryAt, retryAt).SetProperty(row => row.Error, text), token);
-    }
-
-    private async Task CleanAsync(CancellationToken stopping)
-    {
-        var now = outbox.Now;
-        var limit = now - (long)outbox.Options.InboxRetentionPeriod.TotalMilliseconds;
-
-        // Without this bound, each cleanup would read the whole inbox. A request that it misses is deleted with the old results.
-        var earliestExpiry = (_cleanedAt ?? now) - CleanupOverlapMilliseconds;
-        await DeleteAllAsync<InboxMark>(ExpiredRequests).ConfigureAwait(false);
-        _cleanedAt = now;
-        await DeleteAllAsync<InboxMark>(Expired).ConfigureAwait(false);
-        await DeleteAllAsync<OutboxLock>(locks => locks.OrderBy(row => row.Id)).ConfigureAwait(false);
-        await new Inbox(outbox).DeleteResultsAsync(limit, stopping).ConfigureAwait(false);
-
-        IQueryable<InboxMark> ExpiredRequests(IQueryable<InboxMark> marks) => marks
-            .Where(mark => mark.HandledAt >= earliestExpiry && mark.HandledAt <= now && mark.Result!.StartsWith(RequestInbox.ResultPrefix))
-            .OrderBy(mark => mark.HandledAt);
-
-        IQueryable<InboxMark> Expired(IQueryable<InboxMark> marks)
-            => marks.Where(mark => mark.HandledAt < limit && mark.Result == null).OrderBy(mark => mark.HandledAt);
-
-        async Task DeleteAllAsync<T>(Func<IQueryable<T>, IQueryable<T>> select)
-            where T : class
-        {
-            int deleted;
-            do
-            {
-                deleted = await outbox.UseAsync(
-                    (database, token) => select(database.AllRows<T>()).Take(MaxDeletedRows).ExecuteDeleteAsync(token),
-                    stopping).ConfigureAwait(false);
-            }
-            while (deleted == MaxDeletedRows);
-        }
     }
 }

@@ -55,6 +55,19 @@ internal static class RowSecurity
             return [];
         }
 
+        try
+        {
+            return await QueryTablesAsync(database, token).ConfigureAwait(false);
+        }
+        finally
+        {
+            // A pooled context remembers a missing close, and would then hold a connection throughout each later use.
+            await database.Database.CloseConnectionAsync().ConfigureAwait(false);
+        }
+    }
+
+    private static async Task<List<string>> QueryTablesAsync(DbContext database, CancellationToken token)
+    {
         var sql = database.GetService<ISqlGenerationHelper>();
         var tables = s_entities.Select(database.Model.FindEntityType)
             .Select(entity => sql.DelimitIdentifier(entity!.GetTableName()!, entity!.GetSchema()))

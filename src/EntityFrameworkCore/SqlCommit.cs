@@ -2,18 +2,16 @@ using System.Data;
 using System.Data.Common;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Storage;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>The final commit of a handler, a job, a step or a request in SQL. Its row in the inbox makes it happen once.</summary>
 /// <param name="database">The application's context.</param>
-/// <param name="id">The id of the row.</param>
-/// <param name="level">The isolation level; null for the default.</param>
-/// <param name="lost">The token that is cancelled when this instance may have lost the work.</param>
-internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? level, CancellationToken lost)
+/// <param name="request">The key, the function and the isolation level.</param>
+internal sealed class SqlCommit(DbContext database, InboxCommit request) : IInboxRun
 {
     private const int MaxRuns = 8;
     private const int MaxPauseMilliseconds = 200;
@@ -38,21 +36,22 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     /// <summary>Gets the context of the final commit that the calling code is inside; null if there is none.</summary>
     public static DbContext? RunningContext => IsRunning ? s_current.Value!.Context : null;
 
-    /// <summary>Gets the id by which this call recognizes its own row.</summary>
-    public Guid CommitId { get; init; } = Guid.NewGuid();
+    /// <summary>Gets a value indicating whether the calling code is inside the function of a final commit, or in its save.</summary>
+    public static bool IsInsideFunction => s_current.Value is { _stage: Stage.Changing };
 
-    /// <summary>Gets how long the row of a request lasts; zero for other rows.</summary>
-    public TimeSpan RetentionPeriod { get; init; }
+    public Guid CommitId { get; private set; }
 
-    /// <summary>Gets the <see cref="InboxMark.CommitId"/> of each row that this commit may replace.</summary>
-    public List<Guid> Replaced { get; init; } = [];
+    public bool HasSaved { get; private set; }
+
+    public bool HasUnsavedChanges => database.ChangeTracker.HasChanges();
 
     private DbContext Context => database;
 
     // PostgreSQL refuses a lost update at RepeatableRead. MySQL, for example, does so only at Serializable.
-    private IsolationLevel Level => level ?? (database.IsPostgreSql() ? IsolationLevel.RepeatableRead : IsolationLevel.Serializable);
+    // At Serializable, PostgreSQL aborts commits for different rows of a small table; see docs/benchmarks/README.md.
+    private IsolationLevel Level => request.Level ?? (database.IsPostgreSql() ? IsolationLevel.RepeatableRead : IsolationLevel.Serializable);
 
-    /// <summary>Returns true if an event that a context publishes now is part of a final commit.</summary>
+    /// <summary>Returns true if the changes and events that a context saves now are part of a final commit.</summary>
     public static bool Includes(DbContext other)
     {
         if (Find(other) is not { } commit)
@@ -63,23 +62,12 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         return other.Database.CurrentTransaction is not null || (commit._stage == Stage.Beginning && commit.Context == other);
     }
 
-    /// <summary>Logs a warning if a context has saved during a final commit, but outside its transaction.</summary>
-    /// <remarks>This may be intended, as in a call to another module, so it is logged only once for each pair of contexts.</remarks>
-    public static void WarnIfSavedOutside(DbContext other)
+    /// <summary>Notes that a context has changed data, if it has done so in the function and the transaction of a final commit.</summary>
+    public static void NoteSave(DbContext? other)
     {
-        if (s_current.Value is not { _stage: Stage.Changing } commit || !other.Database.IsRelational() || Includes(other))
+        if (other is not null && IsInsideFunction && Includes(other))
         {
-            return;
-        }
-
-        var outbox = commit._events.Outbox;
-        if (outbox.OutsideWriters.TryAdd(other.GetType(), true))
-        {
-            outbox.Logger.LogWarning(
-                "{Writer} has saved data during a final commit of {Context}, but outside its transaction. A retry saves that data again. "
-                    + "Pass the handler's own context to CommitAsync.",
-                other.GetType().Name,
-                commit.Context.GetType().Name);
+            s_current.Value!.HasSaved = true;
         }
     }
 
@@ -105,20 +93,17 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    /// <summary>Runs a function in a transaction, and returns the inbox's row. That may be from an earlier commit.</summary>
-    /// <param name="function">Makes the changes, and returns the row's <see cref="InboxMark.Result"/>.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <summary>Runs the function in a transaction, and returns the inbox's row. That may be from an earlier commit.</summary>
     /// <exception cref="RetryLaterException">Each run has had a conflict.</exception>
-    public Task<InboxMark> RunAsync(Func<Task<string?>> function, CancellationToken cancellationToken)
+    public Task<InboxMark> RunAsync(CancellationToken cancellationToken)
     {
         ThrowIfInUse();
 
         // Conflicts are retried inside the strategy. It would wait much longer, and then report a failure.
         var strategy = database.Database.CreateExecutionStrategy();
-        return strategy.ExecuteAsync(token => RepeatAfterConflictsAsync(function, token), cancellationToken);
+        return strategy.ExecuteAsync(RepeatAfterConflictsAsync, cancellationToken);
     }
 
-    /// <summary>Saves the changes in the running transaction.</summary>
     public async Task SaveAsync(CancellationToken cancellationToken)
     {
         ThrowIfEndedByFunction();
@@ -156,8 +141,12 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     private static SqlCommit? Find(DbContext other)
     {
         var commit = s_current.Value;
-        var isRunning = commit is { _stage: not Stage.Outside };
-        return isRunning && commit!.Context.Database.GetDbConnection() == other.Database.GetDbConnection() ? commit : null;
+        if (commit is not { _stage: not Stage.Outside } || !other.Database.IsRelational())
+        {
+            return null;
+        }
+
+        return commit.Context.Database.GetDbConnection() == other.Database.GetDbConnection() ? commit : null;
     }
 
     private static InvalidOperationException CreateEndedByFunctionException()
@@ -180,11 +169,11 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    private async Task<InboxMark> RepeatAfterConflictsAsync(Func<Task<string?>> function, CancellationToken cancellationToken)
+    private async Task<InboxMark> RepeatAfterConflictsAsync(CancellationToken cancellationToken)
     {
         for (var run = 1; run <= MaxRuns; run++)
         {
-            if (await TryCommitAsync(function, cancellationToken).ConfigureAwait(false) is { } mark)
+            if (await TryCommitAsync(cancellationToken).ConfigureAwait(false) is { } mark)
             {
                 return mark;
             }
@@ -198,11 +187,11 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     }
 
     /// <summary>Runs the function once. Returns null after a conflict.</summary>
-    private async Task<InboxMark?> TryCommitAsync(Func<Task<string?>> function, CancellationToken cancellationToken)
+    private async Task<InboxMark?> TryCommitAsync(CancellationToken cancellationToken)
     {
         try
         {
-            return await CommitAsync(function, cancellationToken).ConfigureAwait(false);
+            return await CommitAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (IsConflict(e))
         {
@@ -214,8 +203,8 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
             // The work may be done despite the exception. A duplicate conflicts with the inbox row or the data that
             // the first attempt wrote. Or this commit succeeded, and only its reply was lost.
             _events.DiscardChanges();
-            var winner = await database.FindMarkAsync(id, cancellationToken).ConfigureAwait(false);
-            if (winner is not null && !Replaced.Contains(winner.CommitId))
+            var winner = await database.FindMarkAsync(InboxRows.IdOf(request.Key), cancellationToken).ConfigureAwait(false);
+            if (winner is not null && winner.CommitId != request.Replaced)
             {
                 return winner;
             }
@@ -224,9 +213,11 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    private async Task<InboxMark> CommitAsync(Func<Task<string?>> function, CancellationToken cancellationToken)
+    private async Task<InboxMark> CommitAsync(CancellationToken cancellationToken)
     {
         s_current.Value = this;
+        CommitId = Guid.NewGuid();
+        HasSaved = false;
         try
         {
             _stage = Stage.Beginning;
@@ -235,21 +226,20 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
 
             _transaction = transaction;
             _stage = Stage.Changing;
-            var result = await function().ConfigureAwait(false);
+            var result = await request.ChangeAsync(this).ConfigureAwait(false);
             ThrowIfEndedByFunction();
-            if (Replaced.Count > 0)
+            if (request.Replaced is { } replaced)
             {
-                await DeleteReplacedAsync(cancellationToken).ConfigureAwait(false);
+                await DeleteRowAsync(replaced, cancellationToken).ConfigureAwait(false);
             }
 
             // The row is added last, so that the function can neither clear it nor roll it back to a savepoint.
-            var handledAt = _events.Outbox.Now + (long)RetentionPeriod.TotalMilliseconds;
-            var mark = new InboxMark { Id = id, CommitId = CommitId, HandledAt = handledAt, Result = result };
+            var mark = InboxRows.Create(request.Key, CommitId, result, _events.Outbox.Now);
             database.Add(mark);
             await SaveAsync(cancellationToken).ConfigureAwait(false);
 
             // The database cannot check whether this instance has lost the work.
-            lost.ThrowIfCancellationRequested();
+            request.Lost.ThrowIfCancellationRequested();
             _stage = Stage.Committing;
             await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
             return mark;
@@ -260,12 +250,11 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    private Task<int> DeleteReplacedAsync(CancellationToken cancellationToken)
+    private Task<int> DeleteRowAsync(Guid commitId, CancellationToken cancellationToken)
     {
-        var rowId = id;
-        var replaced = Replaced;
+        var rowId = InboxRows.IdOf(request.Key);
         return database.AllRows<InboxMark>()
-            .Where(mark => mark.Id == rowId && replaced.Contains(mark.CommitId))
+            .Where(mark => mark.Id == rowId && mark.CommitId == commitId)
             .ExecuteDeleteAsync(cancellationToken);
     }
 

@@ -2,23 +2,27 @@ using System.Data;
 using System.Data.Common;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Diagnostics;
-using Microsoft.EntityFrameworkCore.Infrastructure;
 
 namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>Rejects a commit while an event of its transaction is not saved, and wakes the relay after a commit.</summary>
 /// <remarks>Contexts without an outbox get it too, because they can commit a shared transaction.</remarks>
-internal sealed class TransactionInterceptor<TContext>
-    : IDbTransactionInterceptor, IDbConnectionInterceptor, IDbContextOptionsConfiguration<TContext>
-    where TContext : DbContext
+internal sealed class TransactionInterceptor : IDbTransactionInterceptor, IDbConnectionInterceptor
 {
-    public void Configure(IServiceProvider serviceProvider, DbContextOptionsBuilder optionsBuilder)
-        => optionsBuilder.AddInterceptors(this, SavedDataInterceptor.Instance);
+    public static TransactionInterceptor Instance { get; } = new();
 
     public InterceptionResult ConnectionOpening(DbConnection connection, ConnectionEventData eventData, InterceptionResult result)
     {
         SqlCommit.ThrowIfReconnecting(eventData.Context);
         return result;
+    }
+
+    public void ConnectionOpened(DbConnection connection, ConnectionEndEventData eventData)
+    {
+        if (eventData.Context is { } database)
+        {
+            ObservedWork.Current?.NoteConnection(database.GetType(), connection);
+        }
     }
 
     public DbTransaction TransactionStarted(DbConnection connection, TransactionEndEventData eventData, DbTransaction result)
@@ -79,6 +83,12 @@ internal sealed class TransactionInterceptor<TContext>
     public ValueTask<InterceptionResult> ConnectionOpeningAsync(
         DbConnection connection, ConnectionEventData eventData, InterceptionResult result, CancellationToken cancellationToken)
         => new(ConnectionOpening(connection, eventData, result));
+
+    public Task ConnectionOpenedAsync(DbConnection connection, ConnectionEndEventData eventData, CancellationToken cancellationToken)
+    {
+        ConnectionOpened(connection, eventData);
+        return Task.CompletedTask;
+    }
 
     public ValueTask<DbTransaction> TransactionStartedAsync(
         DbConnection connection, TransactionEndEventData eventData, DbTransaction result, CancellationToken cancellationToken)

@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
@@ -10,6 +11,8 @@ namespace AspireRedis.Testing;
 /// <remarks>Add it to a host with <c>UseInMemoryRedis</c>; see docs/guides/testing.md. Safe for concurrent use.</remarks>
 public sealed class InMemoryRedis
 {
+    private Exception? _brokenRule;
+
     /// <summary>Initializes an empty deployment.</summary>
     /// <param name="clock">The clock for timers, retries, jobs, rate limits and expiry, usually a <see cref="TestClock"/>.</param>
     public InMemoryRedis(TimeProvider clock)
@@ -59,12 +62,21 @@ public sealed class InMemoryRedis
     /// <remarks>
     /// Does not wait for timers and retries that are due later, handlers that sleep on a <see cref="TestClock"/>,
     /// paused groups, leader services, or HTTP requests.
+    /// <para>
+    /// If a handler or a job has failed because it broke a rule of the library, this method throws the library's error.
+    /// It throws the first such error since the previous call. A handler's own exception only causes a retry.
+    /// </para>
     /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="TimeoutException">
     /// Work was still running after <see cref="IdleTimeout"/>. The message names it.
     /// </exception>
-    /// <exception cref="InvalidOperationException">The application has saved data in SQL, and discarded an unsaved event.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// A handler or a job has broken a rule, for example with a write outside its final commit. Or the application has saved
+    /// data in SQL, and discarded an unsaved event.
+    /// </exception>
+    /// <exception cref="PartitionException">A transaction of a handler or a job has used the wrong partition.</exception>
+    /// <exception cref="ArgumentException">A handler or a job has exceeded a limit of the library.</exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -106,6 +118,7 @@ public sealed class InMemoryRedis
                 else if (!changed.IsCompleted || !Outboxes.Any())
                 {
                     // Otherwise, a relay may have started a handler during the queries.
+                    ThrowIfRuleWasBroken();
                     ThrowIfEventsWereLost();
                     return;
                 }
@@ -113,6 +126,7 @@ public sealed class InMemoryRedis
 
             if (hasTimedOut && !cancellationToken.IsCancellationRequested)
             {
+                ThrowIfRuleWasBroken();
                 throw new TimeoutException(
                     $"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. "
                     + "If it is a handler that calls Task.Delay with a fake clock, use a TestClock and await the delay. "
@@ -243,9 +257,19 @@ public sealed class InMemoryRedis
         State.Change(() => State.Leases.Lose(prefix));
     }
 
+    internal void NoteBrokenRule(Exception error) => Interlocked.CompareExchange(ref _brokenRule, error, null);
+
     // With Redis, a timer does this. Here, that timer would slow down each test that advances the clock by days.
     private Task CheckHostsAsync(CancellationToken cancellationToken)
         => Task.WhenAll(State.RunningHosts.Select(host => host.CheckAsync(cancellationToken)));
+
+    private void ThrowIfRuleWasBroken()
+    {
+        if (Interlocked.Exchange(ref _brokenRule, null) is { } error)
+        {
+            ExceptionDispatchInfo.Throw(error);
+        }
+    }
 
     private void ThrowIfEventsWereLost()
     {

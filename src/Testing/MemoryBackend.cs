@@ -57,7 +57,11 @@ internal sealed class MemoryBackend(
         CancellationToken cancellationToken)
         => _groups.DescribeAllAsync(stream.Name, groups, cancellationToken);
 
-    public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
+    public IEventQueue CreateQueue(GroupContext group)
+    {
+        group.OnBrokenRule = state.Settings.NoteBrokenRule;
+        return new MemoryQueue(state, host(), group);
+    }
 
     public Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
         => Task.FromResult<List<RecordWriter>?>(state.RunningHosts.ConvertAll(other => other.Migrations.DescribeInstance()));

@@ -37,6 +37,16 @@ public sealed class SalesService : IAsyncDisposable
 
     public Action<IdempotencyOptions>? ConfigureKey { get; init; }
 
+    /// <summary>Gets the function that names the store of the endpoint; by default, that is the <see cref="Ledger"/>.</summary>
+    public Action<RouteHandlerBuilder, Action<IdempotencyOptions>> RequireKey { get; init; }
+        = (endpoint, configure) => endpoint.RequireIdempotencyKey<Ledger>(configure);
+
+    /// <summary>Gets the function that adds the inboxes.</summary>
+    public Action<RedisCoordinationBuilder> AddInboxes { get; init; } = redis => redis.AddOutboxAndInbox<Ledger>("sales");
+
+    /// <summary>Gets the code of a middleware, which runs before the key is claimed.</summary>
+    public Func<HttpContext, Task> Prepare { get; init; } = _ => Task.CompletedTask;
+
     /// <summary>Gets or sets the code of the endpoint; null to call <see cref="SellAsync"/>.</summary>
     public Func<IIdempotentRequest, Ledger, Task<IResult>>? Endpoint { get; set; }
 
@@ -49,6 +59,11 @@ public sealed class SalesService : IAsyncDisposable
 
     /// <summary>Gets the number of times that the endpoint has begun.</summary>
     public int Runs => _runs;
+
+    public IServiceProvider Services => _app.Services;
+
+    /// <summary>Gets the message of the last exception that has failed a request.</summary>
+    public string LastError => Log.Lines.Last(line => line is { Level: LogLevel.Error, Exception: not null }).Exception!.Message;
 
     public string Url => _app.Urls.Single();
 
@@ -84,6 +99,10 @@ public sealed class SalesService : IAsyncDisposable
         return new Reply((int)response.StatusCode, body, response.Headers.Contains("Idempotent-Replayed"));
     }
 
+    /// <summary>A <see cref="RequireKey"/> for an endpoint that commits in Redis.</summary>
+    public static void InRedis(RouteHandlerBuilder endpoint, Action<IdempotencyOptions> configure)
+        => endpoint.RequireIdempotencyKey(configure);
+
     /// <summary>Returns the body of the response to a sale.</summary>
     public static string BodyOf(Note sale) => string.Create(
         CultureInfo.InvariantCulture, $$"""{"id":{{sale.Id}},"kind":"","key":"{{sale.Key}}","number":{{sale.Number}}}""");
@@ -100,19 +119,20 @@ public sealed class SalesService : IAsyncDisposable
             useDatabase(options);
             options.AddInterceptors(Faults, new CommitStep(this));
         });
-        builder.AddRedisCoordination().AddOutboxAndInbox<Ledger>("sales");
+        AddInboxes(builder.AddRedisCoordination());
         if (RedisConnection is null)
         {
             builder.Services.UseInMemoryRedis(Redis);
         }
 
         _app = builder.Build();
-        _app.Use((http, next) =>
+        _app.Use(async (http, next) =>
         {
             http.Response.OnStarting(() => AtStep("answering", $"{http.Request.Query["sku"]}"));
-            return next(http);
+            await Prepare(http);
+            await next(http);
         });
-        _app.MapPost("/sales", RespondAsync).RequireIdempotencyKey(key =>
+        RequireKey(_app.MapPost("/sales", RespondAsync), key =>
         {
             key.Caller = http => new($"{http.Request.Headers["Caller"]}");
             ConfigureKey?.Invoke(key);

@@ -17,7 +17,7 @@ internal static class SalesEndpoint
             await shop.AddAsync(sale);
             shop.Publish(new ItemSold(sale.Id));
             return TypedResults.Ok(sale);
-        })).RequireIdempotencyKey();
+        })).RequireIdempotencyKey<Shop>();
         #endregion
     }
 }

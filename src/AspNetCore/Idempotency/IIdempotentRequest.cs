@@ -34,8 +34,8 @@ public interface IIdempotentRequest
     /// </param>
     /// <returns>The result that the endpoint should return.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The endpoint lacks <c>RequireIdempotencyKey</c>, or has already made its final commit. Or the response is a stream
-    /// of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
+    /// The endpoint lacks <c>RequireIdempotencyKey</c>, names a database as its store, or has already made its final commit.
+    /// Or the response is a stream of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
     /// </exception>
     /// <exception cref="PartitionException">
     /// The function used a partition other than the key's; see <see cref="IdempotencyOptions.Partitions"/>.
@@ -50,7 +50,8 @@ public interface IIdempotentRequest
     /// response in the inbox, all or nothing. See docs/guides/sql.md.
     /// </summary>
     /// <remarks>
-    /// The client gets this response, whatever its status, and so does each repeated request. The function runs again after
+    /// The client gets this response, and so does each repeated request. But after the status 408, 429, 500 or above, a function
+    /// that has saved nothing through EF Core is rolled back, and a repeated request runs again. The function runs again after
     /// a conflict, without tracked entities. After eight conflicts, the client gets status 503. The isolation level is
     /// <see cref="IsolationLevel.RepeatableRead"/> on PostgreSQL, and otherwise <see cref="IsolationLevel.Serializable"/>.
     /// </remarks>
@@ -62,10 +63,10 @@ public interface IIdempotentRequest
     /// The token to monitor for cancellation requests. The commit may still take effect.
     /// </param>
     /// <returns>The result that the endpoint should return.</returns>
-    /// <exception cref="ArgumentException"><paramref name="database"/> is not a <c>DbContext</c>.</exception>
     /// <exception cref="InvalidOperationException">
-    /// The endpoint lacks <c>RequireIdempotencyKey</c>, or has already made its final commit. Or the database has no inbox,
-    /// tracks entities, or has a transaction. Or the response cannot be stored. Nothing was committed.
+    /// The endpoint does not name this context in <c>RequireIdempotencyKey</c>, or has already made its final commit. Or the
+    /// database has no inbox, tracks entities, or has a transaction. Or the function has returned status 400 or above, and left
+    /// changes unsaved. Or the response cannot be stored. Nothing was committed.
     /// </exception>
     Task<CommitResult<TResult>> CommitAsync<TResult>(
         IAsyncDisposable database,

@@ -84,6 +84,9 @@ public sealed class IdempotencyOptions
     /// <remarks>If the servers cannot reach that level, the request throws before its endpoint runs.</remarks>
     public Func<HttpContext, Durability?>? Durability { get; set; }
 
+    /// <summary>Gets or sets the class of the context in which the endpoint commits; null for Redis.</summary>
+    internal Type? Database { get; set; }
+
     internal void Validate()
     {
         OptionRange.CheckTime(RetentionPeriod, TimeSpan.FromSeconds(1));

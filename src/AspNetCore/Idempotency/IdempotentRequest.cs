@@ -20,7 +20,7 @@ internal sealed class IdempotentRequest(
     DeploymentRoot root,
     RequestIds ids,
     ILogger<IdempotentRequest> logger,
-    IRequestInbox? inbox = null)
+    IEnumerable<IInbox> inboxes)
     : IIdempotentRequest
 {
     public const string Header = "Idempotency-Key";
@@ -28,7 +28,6 @@ internal sealed class IdempotentRequest(
 
     private RequestAttempt? _attempt;
     private KeyClaim? _claim;
-    private SqlKey? _sql;
     private Durability? _durability;
     private string _id = Guid.NewGuid().ToString("N");
 
@@ -36,7 +35,7 @@ internal sealed class IdempotentRequest(
     {
         get
         {
-            _claim?.IsIdExposed = true;
+            _claim?.MustKeepKey = true;
             return _claim?.RequestId ?? _id;
         }
     }
@@ -132,8 +131,8 @@ internal sealed class IdempotentRequest(
             var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
             var partition = options.PartitionOf(partitionKey ?? _id);
             _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
-            _sql = inbox is null ? null : SqlKey.OfKeyless(inbox, _id);
-            return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
+            var sql = SqlKey.OfKeyless(new EndpointStores(inboxes, options.Database), _id);
+            return await AttemptAsync(context, endpoint, partition, sql, options).ConfigureAwait(false);
         }
 
         // The draft puts the key in quotes, but many clients do not. A comma outside them may be a proxy's way to join two headers.
@@ -188,7 +187,8 @@ internal sealed class IdempotentRequest(
         var id = RequestIds.InPartition(signature, partition, options);
 
         var prefix = StoredRequest.PrefixOf(application, partition);
-        var request = new StoredRequest(id, fingerprint, hostName);
+        var stores = new EndpointStores(inboxes, options.Database);
+        var request = new StoredRequest(id, fingerprint, hostName) { Store = KeyStores.Of(stores.Inbox) };
         var owner = new ClaimOwner(root.Backend.Region.Name);
         var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, owner, options, _durability, root.Clock);
         await using var release = claim.ConfigureAwait(false);
@@ -199,13 +199,17 @@ internal sealed class IdempotentRequest(
         }
 
         // The request's id cannot identify the entry, because it depends on a secret that Redis can lose.
-        _sql = inbox is null ? null : new SqlKey(inbox, $"request:{application}:{hash}", claim, options.RetentionPeriod);
-        return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
+        var entry = new InboxKey($"request:{application}:{hash}")
+        {
+            RetentionPeriod = options.RetentionPeriod,
+            Scope = context.RequestServices,
+        };
+        return await AttemptAsync(context, endpoint, partition, new SqlKey(stores, entry, claim), options).ConfigureAwait(false);
     }
 
-    private Task<IResult> AttemptAsync(HttpContext context, RequestDelegate endpoint, string partition, IdempotencyOptions options)
+    private Task<IResult> AttemptAsync(HttpContext context, RequestDelegate endpoint, string partition, SqlKey sql, IdempotencyOptions options)
     {
-        _attempt = new RequestAttempt(context, root.Store, partition, _claim, _sql, logger);
+        _attempt = new RequestAttempt(context, root.Store, partition, _claim, sql, logger);
         return _attempt.RespondAsync(_durability is null ? endpoint : RunBetweenWaitsAsync);
 
         async Task RunBetweenWaitsAsync(HttpContext _)

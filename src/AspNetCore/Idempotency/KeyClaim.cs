@@ -8,6 +8,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <remarks>
 /// An attempt commits only while the key belongs to its request and has no response. The claim merely makes duplicates
 /// wait. Claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
+/// If any attempt may commit in SQL, a commit in Redis also needs the claim, because Redis cannot see that attempt's response.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="key">The Redis key of the <see cref="StoredRequest"/>.</param>
@@ -34,6 +35,8 @@ internal sealed class KeyClaim(
     private static readonly RedisTransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
 
     private readonly string _claimKey = $"{key}:claim";
+    private readonly StoredRequest _newRequest = request;
+    private readonly string _ownStore = request.Store!;
     private StoredRequest _request = request;
     private Change.Write[] _claimWrites = [];
     private Task _renewal = Task.CompletedTask;
@@ -45,16 +48,17 @@ internal sealed class KeyClaim(
 
     public string RequestId => _request.Id;
 
-    /// <summary>Gets a value indicating whether Redis knew no earlier attempt.</summary>
-    public bool IsFirstAttempt { get; private set; }
+    /// <summary>Gets a value indicating whether an earlier attempt may have used another store than this one does.</summary>
+    public bool MayHaveOtherStore => _request.Store != _ownStore;
 
-    /// <summary>Gets or sets a value indicating whether a commit needs the claim, because a later holder may commit in SQL.</summary>
-    public bool MustBeHeld { get; set; }
+    /// <summary>Gets or sets a value indicating whether the key must stay in use even if this attempt fails.</summary>
+    /// <remarks>Another system may know the request's id, or SQL may have its commit.</remarks>
+    public bool MustKeepKey { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether another system may know the id, so that the key must stay in use.</summary>
-    public bool IsIdExposed { get; set; }
+    /// <summary>Gets or sets a value indicating whether Redis knew no earlier attempt.</summary>
+    private bool IsFirstAttempt { get; set; }
 
-    private bool MayFreeKey => IsFirstAttempt && !IsIdExposed;
+    private bool MayFreeKey => IsFirstAttempt && !MustKeepKey;
 
     /// <summary>Returns true for a status that asks the client to try again.</summary>
     public static bool IsTransient(int status) => status is 408 or 429 or >= 500;
@@ -118,7 +122,8 @@ internal sealed class KeyClaim(
 
             // If the key is missing, a duplicate may have been refused in the meantime. That refusal must stay true.
             stored = await ReadAsync(tx).ConfigureAwait(false);
-            var isOvertaken = MustBeHeld && !await IsHeldAsync(tx).ConfigureAwait(false);
+            var mayCommitInSql = _ownStore != KeyStores.Redis || stored?.Store != KeyStores.Redis;
+            var isOvertaken = mayCommitInSql && !await IsHeldAsync(tx).ConfigureAwait(false);
             if (stored?.Id != RequestId || stored.Response is not null || isOvertaken)
             {
                 tx.DiscardChanges();
@@ -144,6 +149,9 @@ internal sealed class KeyClaim(
 
     /// <summary>Asks Redis whether this attempt still holds the claim.</summary>
     public Task<bool> IsHeldAsync() => store.RunSystemAsync<bool>(IsHeldAsync, s_withoutReplicas, CancellationToken.None);
+
+    /// <summary>Does the same as <see cref="IsHeldAsync()"/>, and waits until a failover can no longer lose the claim.</summary>
+    public Task<bool> IsHeldDurablyAsync() => store.RunSystemAsync<bool>(IsHeldAsync, options: null, CancellationToken.None);
 
     /// <summary>Returns true if a stored request has used the key for other content.</summary>
     public bool IsOtherRequest(StoredRequest? stored)
@@ -195,7 +203,7 @@ internal sealed class KeyClaim(
             if (_mayBeHeld)
             {
                 IsFirstAttempt = stored is null;
-                _request = stored ?? _request;
+                _request = stored is null ? _newRequest : stored with { Store = KeyStores.Combine(stored.Store, _ownStore) };
                 tx.Write(key, _request.ToJson(), options.RetentionPeriod);
                 tx.Write(_claimKey, owner.Value, s_timeToLive);
                 _claimWrites = [.. tx.Commit.Writes.Values];
@@ -289,7 +297,7 @@ internal sealed class KeyClaim(
 
         var isOnlyAttempt = isHeld && IsFirstAttempt;
         var shortPeriod = isRefusal && isOnlyAttempt ? options.ErrorRetentionPeriod : null;
-        var ended = _request with { Response = response };
+        var ended = _request.EndWith(response);
         tx.Write(key, ended.ToJson(), shortPeriod ?? options.RetentionPeriod);
 
         // Also deletes the claim of another attempt, whose release could otherwise delete the response.

@@ -17,15 +17,15 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="store">The store.</param>
 /// <param name="partition">The partition of the final commit.</param>
 /// <param name="claim">The claim on the key; null if the request has no key, so that no response is stored.</param>
-/// <param name="sql">The key's entry in SQL; null if the service has no inbox.</param>
+/// <param name="sql">The key's entry in SQL, which uses no database if the endpoint commits in Redis.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
     HttpContext context,
     RedisStore store,
     string partition,
     KeyClaim? claim,
-    SqlKey? sql,
-    ILogger logger) : UnitOfWork(RemedyForWrite), IRequestAttempt
+    SqlKey sql,
+    ILogger logger) : UnitOfWork(RemedyForWrite)
 {
     private const string RemedyForWrite = "A request can be repeated, so it ends with one commit: "
         + "IIdempotentRequest.CommitAsync. Move this write there, or set IsRepeatable in its options if it may happen "
@@ -53,7 +53,7 @@ internal sealed class RequestAttempt(
     {
         try
         {
-            if (sql is not null && await sql.FindResponseAsync().ConfigureAwait(false) is { } committed)
+            if (await sql.FindResponseAsync().ConfigureAwait(false) is { } committed)
             {
                 return committed;
             }
@@ -119,7 +119,7 @@ internal sealed class RequestAttempt(
         try
         {
             // A refusal such as "sold out" may be the effect of an earlier attempt, or of one that is about to commit.
-            if (sql is not null && await sql.CloseAsync().ConfigureAwait(false) is { } committed)
+            if (await sql.CloseAsync().ConfigureAwait(false) is { } committed)
             {
                 return committed;
             }
@@ -144,13 +144,7 @@ internal sealed class RequestAttempt(
         CancellationToken cancellationToken)
     {
         TransactionFunction.Validate(function);
-
-        // An earlier attempt may have run other code, which commits in SQL.
-        if (sql is not null && claim is { IsFirstAttempt: false } && await sql.CloseAsync().ConfigureAwait(false) is { } committed)
-        {
-            _final = committed;
-            return committed;
-        }
+        sql.Stores.RequireRedis();
 
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
@@ -183,18 +177,12 @@ internal sealed class RequestAttempt(
         CancellationToken cancellationToken)
     {
         TransactionFunction.Validate<T>(_ => function());
-        if (sql is null)
-        {
-            throw Misuse.Create($"{database.GetType().Name} has no inbox. Call AddOutboxAndInbox after AddRedisCoordination.");
-        }
-
-        T? result = default;
         _final = await sql.CommitAsync(database, level, ChangeAsync, RenderAsync, cancellationToken).ConfigureAwait(false);
         return _final;
 
-        async Task ChangeAsync() => result = await function().ConfigureAwait(false);
+        async Task<object?> ChangeAsync() => await function().ConfigureAwait(false);
 
-        async Task<StoredResponse> RenderAsync()
+        async Task<StoredResponse> RenderAsync(object? result)
         {
             var response = await ResultRenderer.RenderAsync(result, context, context.RequestAborted).ConfigureAwait(false);
             return response.Without(_inheritedHeaders);

@@ -20,6 +20,16 @@ public class RequireIdempotencyKeyAttribute : Attribute, IAuthorizationFilter
         set => Options.IsOptional = value;
     }
 
+    /// <summary>
+    /// Gets or sets the class of the <c>DbContext</c> in which the endpoint makes its final commit. It must have an inbox.
+    /// The default is null, for a final commit in Redis.
+    /// </summary>
+    public Type? Database
+    {
+        get => Options.Database;
+        set => Options.Database = value;
+    }
+
     /// <summary>Gets all options. Change them in the constructor of a derived attribute.</summary>
     protected internal IdempotencyOptions Options { get; } = new();
 

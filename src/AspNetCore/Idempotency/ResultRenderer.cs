@@ -23,6 +23,15 @@ internal static class ResultRenderer
         return new ResponseRecorder(copy).RecordAsync(() => ExecuteAsync(result, copy), cancellationToken);
     }
 
+    /// <summary>Returns the status that a result states without being rendered; null if it states none.</summary>
+    public static int? DeclaredStatusOf(object? result) => result switch
+    {
+        IStatusCodeHttpResult minimal => minimal.StatusCode,
+        IStatusCodeActionResult action => action.StatusCode,
+        INestedHttpResult union => DeclaredStatusOf(union.Result),
+        _ => null,
+    };
+
     /// <summary>Returns a context with the same request and a separate response.</summary>
     private static DefaultHttpContext CopyContext(HttpContext context)
     {

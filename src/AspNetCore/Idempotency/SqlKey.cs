@@ -7,29 +7,29 @@ using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>The entry of an idempotency key in the SQL inboxes, for one attempt of a request.</summary>
+/// <summary>The entry of an idempotency key in SQL, for one attempt of a request.</summary>
 /// <remarks>
 /// The entry decides whether the request has ended in SQL. Redis has only a copy, which a crash or a failover can lose.
 /// An attempt that ends elsewhere first closes the entry, so that no attempt that is already running can commit in SQL.
 /// A later attempt may replace the closed entry, if it still holds the claim after reading it.
+/// An attempt uses only the inbox that its endpoint names, unless the key in Redis shows that another store may have been used.
 /// </remarks>
-/// <param name="inbox">The inboxes.</param>
-/// <param name="id">The id of the entry.</param>
+/// <param name="stores">The store of the endpoint, and the other inboxes of the service.</param>
+/// <param name="key">The key of the entry.</param>
 /// <param name="claim">The claim on the key; null if the request has no key.</param>
-/// <param name="retentionPeriod">How long a response is stored.</param>
-internal sealed class SqlKey(IRequestInbox inbox, string id, KeyClaim? claim, TimeSpan retentionPeriod)
+internal sealed class SqlKey(EndpointStores stores, InboxKey key, KeyClaim? claim)
 {
-    private static readonly TimeSpan s_firstSearchTimeout = TimeSpan.FromSeconds(2);
+    private Guid? _replaceable;
 
-    private List<Guid> _replaceable = [];
+    public EndpointStores Stores => stores;
 
     /// <summary>Returns the entry for a request without a key. It only lets the commit recognize itself after a lost reply.</summary>
-    public static SqlKey OfKeyless(IRequestInbox inbox, string requestId)
-        => new(inbox, $"request:{requestId}", claim: null, TimeSpan.FromHours(1));
+    public static SqlKey OfKeyless(EndpointStores stores, string requestId)
+        => new(stores, new InboxKey($"request:{requestId}") { RetentionPeriod = TimeSpan.FromHours(1) }, claim: null);
 
-    /// <summary>Looks for the commit of an earlier attempt.</summary>
+    /// <summary>Looks for the commit of an earlier attempt, and keeps running attempts from committing in another inbox.</summary>
     /// <returns>null if the endpoint must run; otherwise, the response to send.</returns>
-    /// <exception cref="InboxUnavailableException">The request is a repetition, and an inbox cannot be read.</exception>
+    /// <exception cref="InboxUnavailableException">An inbox that may have the response cannot be used.</exception>
     public async Task<IResult?> FindResponseAsync()
     {
         if (claim is null)
@@ -37,99 +37,156 @@ internal sealed class SqlKey(IRequestInbox inbox, string id, KeyClaim? claim, Ti
             return null;
         }
 
-        var entries = await FindEntriesAsync(claim.IsFirstAttempt).ConfigureAwait(false);
-        if (entries.Find(entry => entry.HasResponse) is { } committed)
+        if (claim.MayHaveOtherStore && await LeaveOtherStoresAsync(claim).ConfigureAwait(false) is { } earlier)
         {
-            return Replay(committed);
+            return earlier;
         }
 
-        // The attempt that has closed the entry may be a later one, whose refusal must stay true.
-        if (entries.Count > 0 && !await claim.IsHeldAsync().ConfigureAwait(false))
-        {
-            return IdempotencyProblems.Interrupted;
-        }
-
-        _replaceable = entries.ConvertAll(entry => entry.CommitId);
-        return null;
-    }
-
-    /// <summary>Keeps all running attempts from committing in SQL.</summary>
-    /// <returns>The response of an attempt that has already committed; null if there is none.</returns>
-    /// <exception cref="InboxUnavailableException">An inbox cannot be written.</exception>
-    public async Task<IResult?> CloseAsync()
-    {
-        if (claim is null)
+        if (stores.Inbox is null || await stores.Inbox.FindAsync(key, CancellationToken.None).ConfigureAwait(false) is not { } entry)
         {
             return null;
         }
 
-        if (await inbox.CloseAsync(id).ConfigureAwait(false) is { } committed)
+        if (entry.Result is not null)
         {
-            return Replay(committed);
+            return Replay(entry);
         }
 
-        claim.MustBeHeld = true;
+        // The attempt that has closed the entry may be a later one, whose refusal must stay true.
+        if (!await claim.IsHeldAsync().ConfigureAwait(false))
+        {
+            return IdempotencyProblems.Interrupted;
+        }
+
+        _replaceable = entry.CommitId;
         return null;
+    }
+
+    /// <summary>Keeps all running attempts from committing in the endpoint's inbox, if it has one.</summary>
+    /// <returns>The response of an attempt that has already committed; null if there is none.</returns>
+    /// <exception cref="InboxUnavailableException">The inbox cannot be written.</exception>
+    public async Task<IResult?> CloseAsync()
+    {
+        if (stores.Inbox is null)
+        {
+            return null;
+        }
+
+        var entry = await stores.Inbox.CloseAsync(key).ConfigureAwait(false);
+        return entry.Result is null ? null : Replay(entry);
     }
 
     /// <summary>Makes the final commit. Returns the response to send, which may be that of another attempt.</summary>
     public async Task<IResult> CommitAsync(
         object database,
         IsolationLevel? level,
-        Func<Task> changeAsync,
-        Func<Task<StoredResponse>> renderAsync,
+        Func<Task<object?>> changeAsync,
+        Func<object?, Task<StoredResponse>> renderAsync,
         CancellationToken cancellationToken)
     {
-        StoredRequest? own = null;
-        string? ownText = null;
-        var commit = new RequestCommit(database, level, changeAsync, EncodeAsync)
+        var inbox = stores.RequireInboxOf(database);
+        Dictionary<Guid, StoredRequest> runs = [];
+        InboxEntry entry;
+        try
         {
-            Id = id,
-            RetentionPeriod = retentionPeriod,
-            Replaced = _replaceable,
-        };
-        var entry = await inbox.CommitAsync(commit, cancellationToken).ConfigureAwait(false);
+            var commit = new InboxCommit(database, key, level, RunAsync) { Replaced = _replaceable };
+            entry = await inbox.CommitAsync(commit, cancellationToken).ConfigureAwait(false);
+        }
+        catch (RollbackException rollback)
+        {
+            return rollback.Response;
+        }
 
-        // Only the response of this run still has its cookies.
-        if (own is not null && entry.CommitId == commit.CommitId && entry.Request == ownText)
+        // Only the response of this attempt still has its cookies.
+        if (runs.TryGetValue(entry.CommitId, out var own))
         {
             claim?.Adopt(own, entry.TimeToLive);
             return own.Response!;
         }
 
-        return entry.HasResponse ? Replay(entry) : IdempotencyProblems.Interrupted;
+        return entry.Result is null ? IdempotencyProblems.Interrupted : Replay(entry);
 
-        async Task<string> EncodeAsync()
+        async Task<string?> RunAsync(IInboxRun run)
         {
+            var result = await changeAsync().ConfigureAwait(false);
+            var response = await SaveAndRenderAsync(run, result, renderAsync, cancellationToken).ConfigureAwait(false);
             var request = claim?.Request ?? new StoredRequest(Id: "", Fingerprint: "", Host: "");
-            own = request with { Response = await renderAsync().ConfigureAwait(false) };
-            ownText = Encoding.UTF8.GetString(own.ToJson());
-            return ownText;
+            var ended = request.EndWith(response);
+            runs[run.CommitId] = ended;
+
+            // From here on, the commit may succeed although it throws. The key must then lead the next attempt to this inbox.
+            claim?.MustKeepKey = true;
+            return Encoding.UTF8.GetString(ended.ToJson());
         }
     }
 
-    private async Task<List<RequestEntry>> FindEntriesAsync(bool isFirstAttempt)
+    /// <summary>Returns the response that a run commits. Throws if an error response must roll the run back.</summary>
+    private static async Task<StoredResponse> SaveAndRenderAsync(
+        IInboxRun run,
+        object? result,
+        Func<object?, Task<StoredResponse>> renderAsync,
+        CancellationToken cancellationToken)
     {
-        if (!isFirstAttempt)
+        var hasLeftChanges = run.HasUnsavedChanges;
+        var hasSaved = run.HasSaved;
+
+        // A half-made change may violate a constraint, whose error would hide the real mistake.
+        ThrowIfErrorLeavesChanges(ResultRenderer.DeclaredStatusOf(result), hasLeftChanges);
+
+        // The response may contain values that the database generates, so its status is certain only after the save.
+        await run.SaveAsync(cancellationToken).ConfigureAwait(false);
+        var response = await renderAsync(result).ConfigureAwait(false);
+        ThrowIfErrorLeavesChanges(response.Status, hasLeftChanges);
+        if (KeyClaim.IsTransient(response.Status) && !hasSaved)
         {
-            return await inbox.FindAsync(id, CancellationToken.None).ConfigureAwait(false);
+            throw new RollbackException(response);
         }
 
-        using var timeout = new CancellationTokenSource(s_firstSearchTimeout);
-        try
+        return response;
+    }
+
+    private static void ThrowIfErrorLeavesChanges(int? status, bool hasLeftChanges)
+    {
+        if (hasLeftChanges && status >= StatusCodes.Status400BadRequest)
         {
-            return await inbox.FindAsync(id, timeout.Token).Observed().WaitAsync(timeout.Token).ConfigureAwait(false);
-        }
-        catch (Exception e) when (e is InboxUnavailableException || timeout.IsCancellationRequested)
-        {
-            // The endpoint may not need the database. If Redis has lost the key, committing or closing still finds the entry.
-            return [];
+            throw Misuse.Create(
+                $"Nothing was committed, because the function passed to CommitAsync returned status {status} and left changes unsaved. "
+                + "Before it returns, call SaveChanges to keep these changes, or ChangeTracker.Clear() to drop them.");
         }
     }
 
-    private IResult Replay(RequestEntry entry)
+    /// <summary>Keeps the attempts that use another store from committing. Returns a response if the endpoint must not run.</summary>
+    private async Task<IResult?> LeaveOtherStoresAsync(KeyClaim held)
     {
-        var ended = JsonSerializer.Deserialize(entry.Request!, IdempotencyJson.Default.StoredRequest)!;
+        if (held.Request.Store == KeyStores.Several && !stores.HasAnyInbox)
+        {
+            var cause = new InvalidOperationException("An earlier attempt may have committed in SQL, but this service has no inbox.");
+            throw new InboxUnavailableException("of an earlier attempt", cause);
+        }
+
+        // Only an endpoint that has ended gives up its context, so these inboxes get a new one.
+        var keyElsewhere = key with { Scope = null };
+        foreach (var inbox in stores.OtherInboxes)
+        {
+            var entry = await inbox.CloseAsync(keyElsewhere).ConfigureAwait(false);
+            if (entry.Result is not null)
+            {
+                return Replay(entry);
+            }
+        }
+
+        // The changed key stops an attempt that commits in Redis, so a failover must not lose that change.
+        if (stores.Inbox is not null && !await held.IsHeldDurablyAsync().ConfigureAwait(false))
+        {
+            return IdempotencyProblems.Interrupted;
+        }
+
+        return null;
+    }
+
+    private IResult Replay(InboxEntry entry)
+    {
+        var ended = JsonSerializer.Deserialize(entry.Result!, IdempotencyJson.Default.StoredRequest)!;
         if (claim is null)
         {
             return ended.Response!;
@@ -137,5 +194,11 @@ internal sealed class SqlKey(IRequestInbox inbox, string id, KeyClaim? claim, Ti
 
         claim.Adopt(ended, entry.TimeToLive);
         return claim.IsOtherRequest(ended) ? IdempotencyProblems.Reused : ended.Response! with { IsReplayed = true };
+    }
+
+    /// <summary>Ends a run without a commit, because its response asks the client to try again.</summary>
+    private sealed class RollbackException(StoredResponse response) : Exception
+    {
+        public StoredResponse Response => response;
     }
 }

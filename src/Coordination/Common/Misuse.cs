@@ -17,13 +17,16 @@ internal static class Misuse
         return exception;
     }
 
-    public static bool IsCauseOf(Exception? failure)
+    public static bool IsCauseOf(Exception? failure) => FindIn(failure) is not null;
+
+    /// <summary>Returns the flagged exception that has caused a failure; null if there is none.</summary>
+    public static Exception? FindIn(Exception? failure)
     {
-        if (failure is null)
+        if (failure is null || failure.HResult == Code)
         {
-            return false;
+            return failure;
         }
 
-        return failure.HResult == Code || IsCauseOf(failure.InnerException);
+        return FindIn(failure.InnerException);
     }
 }

@@ -313,7 +313,7 @@ public abstract class FinalCommitCases : TestHosts
     public async Task Commit_of_a_duplicate_returns_false_even_if_its_append_is_refused()
     {
         OnEvent = async (_, context, token) => _results.Enqueue(
-            await context.CommitAsync(tx => tx.AppendAsync<Account>("ann", new Audited("opened"), expectedVersion: 0), token));
+            await context.CommitAsync(async tx => { await tx.AppendAsync<Account>("ann", new Audited("opened"), expectedVersion: 0); }, token));
         await StartAsync(redis => Configure(redis, isElsewhere: false)
             .Record<Account>(record => record.StartsWith<Audited>(_ => new Account(1)))
             .AddHandler<Credited, Scripted>("bank"));

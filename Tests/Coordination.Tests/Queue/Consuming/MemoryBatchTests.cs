@@ -24,7 +24,7 @@ public sealed class MemoryBatchTests : BatchCases
 
     protected override async Task SoonAsync(Func<Task> assertions)
     {
-        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
+        await _redis.AdvancePastBrokenRulesAsync(TimeSpan.FromSeconds(10));
         await assertions();
     }
 

@@ -13,7 +13,7 @@ public sealed class MemoryFinalCommitTests : FinalCommitCases
 
     protected override async Task SoonAsync(Func<Task> assertions)
     {
-        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
+        await _redis.AdvancePastBrokenRulesAsync(TimeSpan.FromSeconds(10));
         await assertions();
     }
 

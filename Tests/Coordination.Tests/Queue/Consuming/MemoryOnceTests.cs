@@ -22,7 +22,7 @@ public sealed class MemoryOnceTests : OnceCases
 
     protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 
-    protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+    protected override Task LetTimePassAsync() => _redis.AdvancePastBrokenRulesAsync(TimeSpan.FromSeconds(1));
 
     private static bool IsAppliedTwice(string violation) => violation.Contains(Model.AppliedTwice, StringComparison.Ordinal);
 }

@@ -81,7 +81,8 @@ public abstract partial class OnceCases
 
     private sealed class JobRun(OnceCases test, Scenario scenario, RecurringJobContext context, ILease lease) : IAttempt
     {
-        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function) => await context.CommitAsync(function);
+        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function)
+            => (await context.CommitAsync(function)).HasCommitted;
 
         public async Task RunDuplicateAsync()
         {

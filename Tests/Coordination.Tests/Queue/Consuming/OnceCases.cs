@@ -222,7 +222,8 @@ public abstract partial class OnceCases : IAsyncLifetime
 
     private sealed class EventAttempt(OnceCases test, Scenario scenario, EventContext context) : IAttempt
     {
-        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function) => await context.CommitAsync(function);
+        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function)
+            => (await context.CommitAsync(function)).HasCommitted;
 
         public async Task RunDuplicateAsync()
         {

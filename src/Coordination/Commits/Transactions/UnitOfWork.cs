@@ -37,6 +37,9 @@ internal class UnitOfWork(string remedy)
     /// <summary>Gets the exception of the final commit; null if it has not failed.</summary>
     public ExceptionDispatchInfo? CommitFailure { get; private set; }
 
+    /// <summary>Gets the exception with which a second final commit was refused; null if there was none.</summary>
+    protected Exception? SecondCommitRefusal { get; private set; }
+
     /// <summary>Gets or sets the final commit's call to Redis, which continues even if its caller cancels.</summary>
     public Task SentCommit { get; set; } = Task.CompletedTask;
 
@@ -157,10 +160,11 @@ internal class UnitOfWork(string remedy)
 
             if (_finalCommit is not null)
             {
-                throw new InvalidOperationException(
+                SecondCommitRefusal = new InvalidOperationException(
                     "CommitAsync was called twice, but each attempt has only one final commit, even if that fails. "
                     + "Make all changes and decisions in one call.",
                     CommitFailure?.SourceException);
+                throw SecondCommitRefusal;
             }
 
             _finalCommit = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

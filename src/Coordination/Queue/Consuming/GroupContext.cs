@@ -41,6 +41,9 @@ internal sealed record GroupContext(
     /// <summary>Gets the callback with which a test learns that the queue has stored an outcome.</summary>
     public Action<EntryOutcome>? OnSettled { get; init; }
 
+    /// <summary>Gets or sets the callback with which a test learns that a handler or a job has broken a rule of the library.</summary>
+    public Action<Exception>? OnBrokenRule { get; set; }
+
     /// <summary>Logs the backlog of a new group. Otherwise, a renamed group would silently handle old events again.</summary>
     public void LogCreation(string stream, long backlog)
     {

@@ -32,6 +32,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
             return false;
         }
 
+        batch.First.LeadsBatch = unhandled.Count > 1;
         try
         {
             await route.HandleAsync(batch).ConfigureAwait(false);

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -78,6 +79,9 @@ internal sealed class Delivery : UnitOfWork
 
     /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
     public bool MayHaveMark { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether the handler gets further events in the same call.</summary>
+    public bool LeadsBatch { get; set; }
 
     private EventType? Type { get; init; }
 
@@ -228,8 +232,25 @@ internal sealed class Delivery : UnitOfWork
         }
         catch (Exception e)
         {
+            ReportIfRuleIsBroken(e);
             await new InboxSet(scope.ServiceProvider).ThrowIfOutageAsync(e, Token).ConfigureAwait(false);
             throw;
+        }
+    }
+
+    private void ReportIfRuleIsBroken(Exception failure)
+    {
+        // A batch may exceed a limit that each of its events keeps. They are delivered again one at a time.
+        if (LeadsBatch && !HasCommitted)
+        {
+            return;
+        }
+
+        var isRefusal = failure is PartitionException || failure == SecondCommitRefusal;
+        var error = isRefusal ? failure : Misuse.FindIn(failure);
+        if (error is not null)
+        {
+            _group.OnBrokenRule?.Invoke(error);
         }
     }
 

@@ -14,7 +14,7 @@ internal sealed class InboxSet(IServiceProvider services)
     {
         foreach (var inbox in _inboxes)
         {
-            var entry = await inbox.FindAsync(id, cancellationToken).ConfigureAwait(false);
+            var entry = await inbox.FindAsync(new InboxKey(id), cancellationToken).ConfigureAwait(false);
             if (entry is not null)
             {
                 return entry;
@@ -29,7 +29,7 @@ internal sealed class InboxSet(IServiceProvider services)
     {
         foreach (var inbox in _inboxes)
         {
-            var entry = await inbox.CloseAsync(id).ConfigureAwait(false);
+            var entry = await inbox.CloseAsync(new InboxKey(id)).ConfigureAwait(false);
             if (entry.Result is not null)
             {
                 return entry.Result;

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
@@ -12,7 +13,7 @@ public abstract record AttemptContext
 
     internal Delivery? Work { private get; init; }
 
-    internal Delivery Attempt => Work ?? throw new InvalidOperationException(
+    internal Delivery Attempt => Work ?? throw Misuse.Create(
         "This context cannot write, because it belongs to a batch or was not created by the library. "
         + "In a batch handler, use batch.CommitAsync. To test a handler or a job, use UseInMemoryRedis.");
 
@@ -57,6 +58,30 @@ public abstract record AttemptContext
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, RedisTransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
+        => CommitAsync(transaction, null, cancellationToken);
+
+    /// <summary>Runs the final commit, and returns the result of its function.</summary>
+    /// <returns>Whether this call has committed and, if it has, the result of the run that was committed.</returns>
+    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, RedisTransactionOptions?, CancellationToken)"/>
+    [OverloadResolutionPriority(1)]
+    public async Task<FinalCommitResult<TResult>> CommitAsync<TResult>(
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        RedisTransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        TransactionFunction.Validate(transaction);
+        TResult lastResult = default!;
+        var hasCommitted = await CommitCoreAsync(RunAsync, options, cancellationToken).ConfigureAwait(false);
+        return new FinalCommitResult<TResult>(hasCommitted, lastResult);
+
+        // The function runs again only after Redis has refused the previous run, so only the last run can have committed.
+        async Task RunAsync(IRedisTransaction tx) => lastResult = await transaction(tx).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc cref="CommitAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, RedisTransactionOptions?, CancellationToken)"/>
+    public Task<FinalCommitResult<TResult>> CommitAsync<TResult>(
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        CancellationToken cancellationToken)
         => CommitAsync(transaction, null, cancellationToken);
 
     /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>

@@ -1,26 +1,35 @@
+using System.Collections.Immutable;
 using System.Data.Common;
-using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
-using AspireRedis.Coordination.Queue;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Diagnostics;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Refuses the saves of an idempotent request that are neither in its final commit nor repeatable.</summary>
-internal sealed partial class RequestSaveGuard : DbCommandInterceptor, ISaveChangesInterceptor
+/// <summary>Refuses the saves of a handler, a job, a step or a request that are neither in its final commit nor repeatable.</summary>
+/// <remarks>A context without an outbox cannot make a final commit, so it is guarded only inside the function of one.</remarks>
+internal sealed class SaveGuard : DbCommandInterceptor, ISaveChangesInterceptor
 {
-    private static readonly AsyncLocal<DbContext?> s_repeatable = new();
+    private const string OtherRemedy
+        = "Only if the write may repeat, as the writes of a batch handler must, make it inside database.RunRepeatableAsync(...).";
 
-    /// <summary>Runs a function that may save a context.</summary>
+    private static readonly AsyncLocal<ImmutableList<DbContext>?> s_repeatable = new();
+
+    public static SaveGuard Instance { get; } = new();
+
+    // The function of a transaction in Redis runs again after a conflict too.
+    private static bool IsInsideFunction => SqlCommit.IsInsideFunction || KeyTransaction.IsInsideFunction;
+
+    /// <summary>Runs a function that may save a context, as well as the contexts that its callers have allowed.</summary>
     public static async Task AllowAsync(DbContext database, Func<Task> write)
     {
-        s_repeatable.Value = database;
+        var allowed = s_repeatable.Value ?? [];
+        s_repeatable.Value = allowed.Add(database);
         await write().ConfigureAwait(false);
     }
 
-    // Here, the refusal is not wrapped in a DbUpdateException, which an endpoint could mistake for a conflict.
+    // Here, the refusal is not wrapped in a DbUpdateException, which the application could mistake for a conflict.
     public InterceptionResult<int> SavingChanges(DbContextEventData eventData, InterceptionResult<int> result)
     {
         ThrowIfEntitiesAreRefused(eventData.Context);
@@ -31,7 +40,7 @@ internal sealed partial class RequestSaveGuard : DbCommandInterceptor, ISaveChan
         DbContextEventData eventData, InterceptionResult<int> result, CancellationToken cancellationToken = default)
         => new(SavingChanges(eventData, result));
 
-    // The application's interceptors run later than this one, and may add rows.
+    // The application's interceptors may run later than this one, and add rows.
     public override InterceptionResult<DbDataReader> ReaderExecuting(
         DbCommand command, CommandEventData eventData, InterceptionResult<DbDataReader> result)
     {
@@ -52,7 +61,7 @@ internal sealed partial class RequestSaveGuard : DbCommandInterceptor, ISaveChan
 
     public override InterceptionResult<int> NonQueryExecuting(DbCommand command, CommandEventData eventData, InterceptionResult<int> result)
     {
-        if (eventData.Context is { } database && IsGuarded(database) && MayChangeRows(command, eventData.CommandSource))
+        if (eventData.Context is { } database && IsGuarded(database) && SqlStatements.MayChangeData(command, eventData.CommandSource))
         {
             throw CreateRefusal(database, "run ExecuteUpdate, ExecuteDelete or ExecuteSql");
         }
@@ -66,20 +75,18 @@ internal sealed partial class RequestSaveGuard : DbCommandInterceptor, ISaveChan
 
     private static bool IsGuarded(DbContext database)
     {
-        if (UnitOfWork.Current is not IRequestAttempt || Outbox.IsInOwnWork)
+        if (UnitOfWork.Current is null || Outbox.IsInOwnWork)
         {
             return false;
         }
 
-        return s_repeatable.Value != database && !SqlCommit.Includes(database);
-    }
+        if (SqlCommit.Includes(database) || s_repeatable.Value?.Contains(database) == true)
+        {
+            return false;
+        }
 
-    private static bool MayChangeRows(DbCommand command, CommandSource source) => source switch
-    {
-        CommandSource.ExecuteUpdate or CommandSource.ExecuteDelete => true,
-        CommandSource.ExecuteSqlRaw => !SessionStatements().IsMatch(command.CommandText),
-        _ => false,
-    };
+        return IsInsideFunction || PendingEvents.Find(database) is not null;
+    }
 
     private static void ThrowIfEntitiesAreRefused(DbContext? database)
     {
@@ -97,12 +104,19 @@ internal sealed partial class RequestSaveGuard : DbCommandInterceptor, ISaveChan
         }
     }
 
-    private static InvalidOperationException CreateRefusal(DbContext database, string action) => Misuse.Create(
-        $"Nothing was saved. A request can be repeated, so {database.GetType().Name} cannot {action} outside its final commit. "
-        + "Move this write into IIdempotentRequest.CommitAsync(database, ...), or into database.RunRepeatableAsync(...) "
-        + "if it may happen in each attempt.");
+    private static InvalidOperationException CreateRefusal(DbContext database, string action)
+    {
+        var name = database.GetType().Name;
+        if (IsInsideFunction)
+        {
+            return Misuse.Create(
+                $"Nothing was saved. This function runs again after each conflict, so {name} cannot {action} outside its transaction. "
+                + "Pass this context to CommitAsync(database, ...), or let it join that SQL transaction with UseTransaction. "
+                + OtherRemedy);
+        }
 
-    // Applications run such statements to select a tenant or to take a lock.
-    [GeneratedRegex(@"^(\s*(SET|RESET|SELECT|PRAGMA|LOCK)\b[^;]*(;|\z))+\s*\z", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant)]
-    private static partial Regex SessionStatements();
+        return Misuse.Create(
+            $"Nothing was saved. This code can run again, so {name} cannot {action} outside its final commit. "
+            + $"Move this write into the function of CommitAsync(database, ...), which takes effect once. {OtherRemedy}");
+    }
 }
