@@ -262,7 +262,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
 
         for (var i = 0; i < 2; i++)
         {
-            await app.Get<IDeadLetters>().RequeueAsync(App.Stream, app.Redis.DeadLetters().Single().Id);
+            await app.Get<IDeadLetters>().RequeueAsync(App.Stream, app.Redis.DeadLetters().Single().Id, evenIfCompensated: true);
             await app.Redis.WaitUntilIdleAsync();
         }
 

@@ -234,14 +234,14 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         await app.SaveAsync(ledger =>
         {
             ledger.Schedule(new Numbered("a", 1), TimeSpan.FromSeconds(1), "replaced");
-            ledger.Schedule(new Numbered("a", 2), TimeSpan.FromSeconds(1), "cancelled");
+            ledger.Schedule(new Numbered("a", 2), TimeSpan.FromSeconds(1), key: 7);
             ledger.Schedule(new Numbered("a", 3), app.Redis.Clock.GetUtcNow().AddSeconds(2));
             Assert.Null(ledger.Database.CurrentTransaction);
         });
         await app.SaveAsync(ledger =>
         {
             ledger.Schedule(new Numbered("a", 4), TimeSpan.FromSeconds(3), "replaced");
-            ledger.CancelScheduled<Numbered>("cancelled");
+            ledger.CancelScheduled<Numbered>(7);
         });
 
         await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(2));

@@ -54,7 +54,8 @@ public interface IGiveUpHandler<in T>
     /// <remarks>
     /// This method follows the same rules as the handler, and gets as many attempts. It has a final commit of its own,
     /// which is not repeated if the event is requeued and fails again. The handler does not see the event again unless an
-    /// operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
+    /// operator requeues the dead letter, and confirms that; see <see cref="DeadLetter.IsCompensated"/>.
+    /// The method is not called for an event that cannot be deserialized.
     /// </remarks>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
