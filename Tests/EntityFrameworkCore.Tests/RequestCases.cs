@@ -316,7 +316,8 @@ public abstract class RequestCases(TestDatabase database) : IAsyncLifetime
             }
         }
 
-        static Task SetAsync(IQueryable<Note> notes, long number) => notes.ExecuteUpdateAsync(set => set.SetProperty(n => n.Number, number));
+        static Task SetAsync(IQueryable<Note> notes, long number)
+            => notes.ExecuteUpdateAsync(set => set.SetProperty(n => n.Number, number));
 
         static async Task ChangeAsync(Ledger ledger, Func<Task> finish)
         {

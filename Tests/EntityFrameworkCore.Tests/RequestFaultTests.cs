@@ -176,7 +176,8 @@ public sealed partial class RequestFaultTests(PostgresFixture postgres) : IClass
         await using var service = new SalesService();
         await service.StartAsync(options => options.UseNpgsql(_database));
         var readers = 0;
-        service.Endpoint = async (request, ledger) => await request.CommitAsync(ledger, () => BookAsync(ledger), IsolationLevel.Serializable);
+        service.Endpoint = async (request, ledger)
+            => await request.CommitAsync(ledger, () => BookAsync(ledger), IsolationLevel.Serializable);
 
         var replies = await Task.WhenAll(service.PostAsync("ann"), service.PostAsync("bob"));
 

@@ -49,7 +49,8 @@ internal sealed class SqlCommit(DbContext database, InboxCommit request) : IInbo
 
     // PostgreSQL refuses a lost update at RepeatableRead. MySQL, for example, does so only at Serializable.
     // At Serializable, PostgreSQL aborts commits for different rows of a small table; see docs/benchmarks/README.md.
-    private IsolationLevel Level => request.Level ?? (database.IsPostgreSql() ? IsolationLevel.RepeatableRead : IsolationLevel.Serializable);
+    private IsolationLevel Level
+        => request.Level ?? (database.IsPostgreSql() ? IsolationLevel.RepeatableRead : IsolationLevel.Serializable);
 
     /// <summary>Returns true if the changes and events that a context saves now are part of a final commit.</summary>
     public static bool Includes(DbContext other)

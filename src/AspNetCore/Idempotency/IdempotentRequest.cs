@@ -207,7 +207,12 @@ internal sealed class IdempotentRequest(
         return await AttemptAsync(context, endpoint, partition, new SqlKey(stores, entry, claim), options).ConfigureAwait(false);
     }
 
-    private Task<IResult> AttemptAsync(HttpContext context, RequestDelegate endpoint, string partition, SqlKey sql, IdempotencyOptions options)
+    private Task<IResult> AttemptAsync(
+        HttpContext context,
+        RequestDelegate endpoint,
+        string partition,
+        SqlKey sql,
+        IdempotencyOptions options)
     {
         _attempt = new RequestAttempt(context, root.Store, partition, _claim, sql, logger);
         return _attempt.RespondAsync(_durability is null ? endpoint : RunBetweenWaitsAsync);
