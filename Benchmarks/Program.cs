@@ -19,6 +19,7 @@ ISuite[] suites =
     new AvailabilitySuite(), new BacklogSuite(), new CostsSuite(selection), new FairnessSuite(), new GrowthSuite(selection),
     new LocksSuite(), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
     new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
+    new IsolationSuite(),
 ];
 
 if (args is [Worker.Verb, var of, .. var rest])
