@@ -55,19 +55,25 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
         }
     }
 
-    /// <summary>Returns the current name or string of a reader. Converting it to a .NET string would slow down each replay.</summary>
-    private static ReadOnlyMemory<byte> TextOf(ref Utf8JsonReader reader, ReadOnlyMemory<byte> json)
+    /// <summary>Returns the string that begins at a position, and moves past it and the one character that follows it.</summary>
+    /// <remarks><see cref="Encode"/> writes only strings, and no white space. A JSON reader would take a fifth of a replay's time.</remarks>
+    private static ReadOnlyMemory<byte> ReadText(ReadOnlyMemory<byte> json, ref int position)
     {
-        if (reader.TokenType is not (JsonTokenType.PropertyName or JsonTokenType.String))
+        if (json.Span[position..] is not [(byte)'"', .. var rest] || rest.IndexOfAny((byte)'"', (byte)'\\') is not (>= 0 and var length))
         {
             throw new JsonException("It is not an object of strings.");
         }
 
-        if (!reader.ValueIsEscaped)
+        if (rest[length] == '"')
         {
-            return json.Slice((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
+            var plain = json.Slice(position + 1, length);
+            position = Math.Min(position + length + 3, json.Length);
+            return plain;
         }
 
+        var reader = new Utf8JsonReader(json.Span[position..]);
+        reader.Read();
+        position = Math.Min(position + (int)reader.BytesConsumed + 1, json.Length);
         var text = new byte[reader.ValueSpan.Length];
         return text.AsMemory(0, reader.CopyString(text));
     }
@@ -84,17 +90,21 @@ internal sealed class EncodedEvent(RecordType type, string id, long version, Sto
     private NameValueEntry[] ParseFields()
     {
         var json = stored.Value ?? throw new JsonException("It was deleted.");
-        var reader = new Utf8JsonReader(json.Span);
-        reader.Read();
-
-        List<NameValueEntry> fields = new(capacity: 12);
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
+        if (json.Span is not [(byte)'{', .., (byte)'}'])
         {
-            var name = TextOf(ref reader, json);
-            reader.Read();
-            fields.Add(new NameValueEntry(name, TextOf(ref reader, json)));
+            throw new JsonException("It is not an object of strings.");
         }
 
-        return [.. fields];
+        // Each field has four quotes. Only a quote within a text could add more.
+        var fields = new NameValueEntry[json.Span.Count((byte)'"') / 4];
+        var count = 0;
+        for (var position = 1; position < json.Length - 1; count++)
+        {
+            var name = ReadText(json, ref position);
+            var value = ReadText(json, ref position);
+            fields[count] = new NameValueEntry(name, value);
+        }
+
+        return count == fields.Length ? fields : fields[..count];
     }
 }
