@@ -9,17 +9,14 @@ namespace AspireRedis.Coordination;
 /// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the
 /// buffer.
 /// </summary>
-/// <param name="connect">A function that returns the connection to the node that has the channel.</param>
-/// <param name="whenMoved">
-/// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel
-/// never moves.
-/// </param>
+/// <param name="deployment">The deployment.</param>
+/// <param name="slotKey">The key whose shard has the subscription.</param>
 /// <param name="channel">The channel.</param>
 /// <param name="dispatcher">Calls the handler.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
-    Func<IConnectionMultiplexer> connect,
-    Func<Task>? whenMoved,
+    RedisDeployment deployment,
+    RedisKey slotKey,
     ChannelType channel,
     ChannelDispatcher<T> dispatcher,
     ILogger logger)
@@ -40,7 +37,7 @@ internal sealed class ChannelSubscription<T>(
     /// <summary>Subscribes to the channel, and returns after the server has confirmed the subscription.</summary>
     public async Task BeginAsync()
     {
-        await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
+        await SubscribeAsync(Connect(), isResubscription: false).ConfigureAwait(false);
         if (_ending.IsCancellationRequested)
         {
             // The caller disposed the subscription in the meantime.
@@ -49,9 +46,9 @@ internal sealed class ChannelSubscription<T>(
         }
 
         _handling = Background.Run(HandleAllAsync);
-        if (whenMoved is not null)
+        if (deployment.IsCluster)
         {
-            _following = Background.Run(() => FollowAsync(whenMoved));
+            _following = Background.Start(FollowAsync);
         }
     }
 
@@ -68,22 +65,49 @@ internal sealed class ChannelSubscription<T>(
         await _handling.WaitAsync(s_stopTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
+    private IConnectionMultiplexer Connect() => deployment.PrimaryOf(slotKey).Connection;
+
+    private void ReportInterruption() => _buffer.AddGap(ChannelGapReason.Interrupted, 0);
+
     private async Task SubscribeAsync(IConnectionMultiplexer connection, bool isResubscription)
     {
-        _watch = new SubscriptionWatch(connection, () => _buffer.AddGap(ChannelGapReason.Interrupted, 0), logger);
+        _watch = new SubscriptionWatch(connection, ReportInterruption, logger);
         _connection = connection;
 
         // StackExchange.Redis keeps the order of messages, but its queue has no size limit. Move messages to the
         // limited buffer immediately.
-        var queue = await connection.GetSubscriber().SubscribeAsync(channel.Channel, CommandFlags.DemandMaster)
-            .ConfigureAwait(false);
+        var queue = await OpenQueueAsync(connection.GetSubscriber()).ConfigureAwait(false);
         if (isResubscription)
         {
-            _buffer.AddGap(ChannelGapReason.Interrupted, 0);
+            ReportInterruption();
         }
 
         queue.OnMessage(Receive);
         _queue = queue;
+    }
+
+    /// <summary>Subscribes with a placeholder first, and adds the queue only after the server's confirmation.</summary>
+    /// <remarks>
+    /// StackExchange.Redis keeps the queue of a failed call, but does not return it. Without the placeholder, that queue would collect
+    /// all messages after the outage, and nobody could remove it.
+    /// </remarks>
+    private async Task<ChannelMessageQueue> OpenQueueAsync(ISubscriber subscriber)
+    {
+        try
+        {
+            await subscriber.SubscribeAsync(channel.Channel, Ignore, CommandFlags.DemandMaster).ConfigureAwait(false);
+            return await subscriber.SubscribeAsync(channel.Channel, CommandFlags.DemandMaster).ConfigureAwait(false);
+        }
+        finally
+        {
+            await subscriber.UnsubscribeAsync(channel.Channel, Ignore, CommandFlags.FireAndForget)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        static void Ignore(RedisChannel name, RedisValue message)
+        {
+            // The subscription has not begun yet.
+        }
     }
 
     private void Receive(ChannelMessage message)
@@ -101,23 +125,29 @@ internal sealed class ChannelSubscription<T>(
 
     /// <summary>
     /// Subscribes again whenever the channel moves to another node, and reports a gap, because messages may have been
-    /// lost.
+    /// lost. Also reports a gap after the interruption of any other shard.
     /// </summary>
     [SuppressMessage("Design", "CA1031", Justification = "Every failure is retried.")]
-    private async Task FollowAsync(Func<Task> moved)
+    private async Task FollowAsync()
     {
+        using var shards = new ShardWatch(deployment, ReportInterruption, logger);
         while (!_ending.IsCancellationRequested)
         {
-            var nextCheck = moved();
+            var nextCheck = deployment.Cluster.SlotMapChanged;
             try
             {
-                var connection = connect();
+                var connection = Connect();
                 if (connection != _connection)
                 {
                     var former = _queue;
                     _queue = null;
                     await LeaveAsync(former).ConfigureAwait(false);
                     await SubscribeAsync(connection, isResubscription: true).ConfigureAwait(false);
+                }
+
+                if (!shards.TryUpdate(connection))
+                {
+                    nextCheck = Task.Delay(s_retryInterval);
                 }
             }
             catch (Exception e)
@@ -132,7 +162,7 @@ internal sealed class ChannelSubscription<T>(
                 nextCheck = Task.Delay(s_retryInterval);
             }
 
-            await Task.WhenAny(nextCheck, Task.Delay(Timeout.Infinite, _ending.Token)).ConfigureAwait(false);
+            await nextCheck.WaitAsync(_ending.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

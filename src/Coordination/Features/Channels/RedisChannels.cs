@@ -49,10 +49,9 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
 
         // Every node receives the messages of a channel. Its subscription follows a slot anyway,
         // because a shard without slots may leave the cluster.
-        Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.Cluster.SlotMapChanged : null;
         var subscription = new ChannelSubscription<T>(
-            () => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
-            whenMoved,
+            deployment,
+            SlotKeyOf(type),
             type,
             new ChannelDispatcher<T>(type, handler, clock, logger),
             logger);
