@@ -3,6 +3,7 @@ using System.Text.Json;
 using AspireRedis.Benchmarks;
 using AspireRedis.Benchmarks.Availability;
 using AspireRedis.Benchmarks.Growth;
+using AspireRedis.Benchmarks.LiveViews;
 using AspireRedis.Benchmarks.Locks;
 using AspireRedis.Benchmarks.Operations;
 using AspireRedis.Benchmarks.Orders;
@@ -17,7 +18,7 @@ var selection = new Selection(Option("--only") ?? "");
 ISuite[] suites =
 [
     new AvailabilitySuite(), new BacklogSuite(), new CostsSuite(selection), new FairnessSuite(), new GrowthSuite(selection),
-    new LocksSuite(), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
+    new LiveViewsSuite(), new LocksSuite(), new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection),
     new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
 ];
 

@@ -43,6 +43,10 @@ internal static class Extensions
             .AddHandler<ReservationPaid, Settlement>("stock")
             .AddHandler<OrderEnded, Settlement>("stock");
 
+        redis.AddLiveView<ProductChanged, Dictionary<string, ProductView>>(
+            _ => ProductFeed.Key,
+            (services, _, token) => ProductFeed.ReadAsync(services.GetRequiredService<IRedisStore>(), token));
+
         redis.AddRecurringJob<DeleteOldSales>(DeleteOldSales.Job, "0 3 * * *", job => job.FreesMemory = true);
         redis.AddRecurringJob<Reminders>(Reminders.Job, "* * * * *", job =>
         {

@@ -65,6 +65,9 @@ internal static class Extensions
         AddPaymentsGroup(redis);
         AddTimeoutsGroup(redis, partitions);
         redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+        redis.AddLiveView<OrderChanged, List<OrderUpdate>>(
+            changed => changed.OrderId,
+            (services, orderId, token) => services.GetRequiredService<OrderFeed>().ReadAsync(orderId, token));
     }
 
     private static void AddPaymentsGroup(RedisCoordinationBuilder redis)

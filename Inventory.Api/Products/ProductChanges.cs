@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Inventory.Products;
 
-/// <summary>The channel message that announces a change of a product. <see cref="ProductFeed"/> subscribes to it.</summary>
+/// <summary>The channel message that announces a change of a product to the live view of <see cref="ProductFeed"/>.</summary>
 [RedisName("product-changed")]
 internal sealed record ProductChanged(string Sku);
 

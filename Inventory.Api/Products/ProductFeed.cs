@@ -1,20 +1,18 @@
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
-using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Inventory.Products;
 
 /// <summary>Sends the first 1,000 products to browsers, and then each one that has changed or has left this list.</summary>
-internal sealed class ProductFeed(IRedisStore store, IChannels channels)
-    : LiveView<ProductChanged, Dictionary<string, ProductView>>(channels)
+internal sealed class ProductFeed(ILiveView<Dictionary<string, ProductView>> view)
 {
     // All browsers watch the same list.
-    private const string Key = "products";
+    public const string Key = "products";
 
-    public override async Task<Dictionary<string, ProductView>> ReadAsync(string key)
+    public static async Task<Dictionary<string, ProductView>> ReadAsync(IRedisStore store, CancellationToken cancellationToken)
     {
-        var page = await store.ListProductsAsync(cursor: null, limit: 1000, CancellationToken.None);
+        var page = await store.ListProductsAsync(cursor: null, limit: 1000, cancellationToken);
         return page.Products.ToDictionary(product => product.Sku);
     }
 
@@ -23,7 +21,7 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels)
     {
         Dictionary<string, ProductView> sent = [];
         var isFirstList = true;
-        await foreach (var current in WatchAsync(Key, cancellationToken))
+        await foreach (var current in view.WatchAsync(Key, cancellationToken))
         {
             foreach (var product in current.Values.Except(sent.Values))
             {
@@ -42,6 +40,4 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels)
             sent = current;
         }
     }
-
-    protected override string KeyOf(ProductChanged message) => Key;
 }

@@ -100,7 +100,7 @@ internal static class OrderEndpoints
         LiveStreams streams,
         HttpResponse response)
     {
-        var steps = await feed.ReadAsync(orderId);
+        var steps = await feed.ReadAsync(orderId, response.HttpContext.RequestAborted);
         if (steps.Count == 0)
         {
             return Unknown(orderId);

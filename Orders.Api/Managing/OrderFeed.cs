@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Orders.Managing;
 
@@ -11,16 +10,15 @@ namespace AspireRedis.Orders.Managing;
 internal sealed record OrderUpdate(string OrderId, string Status, DateTimeOffset At);
 
 /// <summary>Sends the steps of an order to browsers.</summary>
-internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels channels, TimeProvider clock)
-    : LiveView<OrderChanged, List<OrderUpdate>>(channels)
+internal sealed class OrderFeed(OrderStore orders, IRedisStore store, ILiveView<List<OrderUpdate>> view, TimeProvider clock)
 {
     // Some orders never reach their last step: the mailbox does not exist, or no late payment arrives for a cancelled order.
     public static readonly TimeSpan MaxDelay = TimeSpan.FromMinutes(10);
 
     /// <summary>Returns the steps of an order so far; none if the order does not exist.</summary>
-    public override async Task<List<OrderUpdate>> ReadAsync(string key)
+    public async Task<List<OrderUpdate>> ReadAsync(string orderId, CancellationToken cancellationToken)
     {
-        var order = await orders.FindAsync(key);
+        var order = await orders.FindAsync(orderId, cancellationToken);
         if (order is null)
         {
             return [];
@@ -33,7 +31,7 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
         }
         if (order.Status == OrderStatus.Confirmed)
         {
-            var recipient = await store.GetAsync<Recipient>(order.OrderId);
+            var recipient = await store.GetAsync<Recipient>(order.OrderId, cancellationToken);
             if (recipient?.MailedAt is { } mailedAt)
             {
                 updates.Add(new OrderUpdate(order.OrderId, "mailed", mailedAt));
@@ -63,7 +61,7 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         ending.CancelAfter(MaxDelay);
-        await foreach (var steps in WatchAsync(orderId, ending.Token))
+        await foreach (var steps in view.WatchAsync(orderId, ending.Token))
         {
             // If a failover has undone the step that the browser received last, the browser gets all steps again.
             var sent = steps.FindIndex(step => step.Status == lastStatus) + 1;
@@ -78,6 +76,4 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
             }
         }
     }
-
-    protected override string KeyOf(OrderChanged message) => message.OrderId;
 }

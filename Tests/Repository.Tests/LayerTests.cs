@@ -24,7 +24,7 @@ public sealed partial class LayerTests
         ],
         ["src/Coordination/Commits"] = ["Serialization < Partitioning < Publishing < Records < Storage < Transactions", "Scripts"],
         ["src/Coordination/Queue"] = ["Consuming < Exchange < Operating"],
-        ["src/Coordination/Features"] = ["Channels", "Jobs < Migrations < Projections < Reporting < Releases"],
+        ["src/Coordination/Features"] = ["Channels < LiveViews", "Jobs < Migrations < Projections < Reporting < Releases"],
         ["src/AspNetCore"] = ["Health", "RateLimiting", "Idempotency", "Operations"],
         ["src/Hosting"] = ["Resources < Containers", "Resources < Executables", "Resources < Health < Commands < Rows"],
         ["src/Regions"] =

@@ -163,6 +163,17 @@ internal sealed class DeploymentRoot
         where THandler : class, IChannelHandler<TMessage>
         => new(Backend.Region, Types.Channels.Of(typeof(TMessage)), Backend.Channels, _scopes, Clock, Logger<THandler>());
 
+    public LiveView<TMessage, TValue> CreateLiveView<TMessage, TValue>(
+        Func<TMessage, RecordId> keyOf,
+        Func<IServiceProvider, string, CancellationToken, Task<TValue>> readAsync)
+        where TMessage : class
+    {
+        // A message type without a valid name must fail the start, and not the first watch.
+        _ = Types.Channels.Of(typeof(TMessage));
+        var host = _application.GetService<IHostApplicationLifetime>();
+        return new(keyOf, readAsync, Backend.Channels, _scopes, host, Logger<ILiveView<TValue>>());
+    }
+
     public LeaderService CreateLeaderService(
         string leaseName,
         LeaseOptions options,

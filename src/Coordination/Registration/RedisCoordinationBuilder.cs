@@ -127,6 +127,41 @@ public sealed class RedisCoordinationBuilder
     }
 
     /// <summary>
+    /// Adds an <see cref="ILiveView{TValue}"/>, which reads a watched value again whenever a channel message announces its change.
+    /// </summary>
+    /// <remarks>The watchers of one key share one read, at most every 50 ms. See docs/guides/channels.md.</remarks>
+    /// <typeparam name="TMessage">The message that announces a change. Broadcast it in the transaction that makes the change.</typeparam>
+    /// <typeparam name="TValue">The type of the values. Each view needs its own.</typeparam>
+    /// <param name="keyOf">Returns the key of the value that a message concerns.</param>
+    /// <param name="readAsync">
+    /// Reads the value of a key, which it gets as text. Each call has its own service scope, and belongs to no request. The token is
+    /// cancelled when the key has no watcher left.
+    /// </param>
+    /// <exception cref="InvalidOperationException">The deployment already has a view of <typeparamref name="TValue"/>.</exception>
+    public RedisCoordinationBuilder AddLiveView<TMessage, TValue>(
+        Func<TMessage, RecordId> keyOf,
+        Func<IServiceProvider, string, CancellationToken, Task<TValue>> readAsync)
+        where TMessage : class
+    {
+        ArgumentNullException.ThrowIfNull(keyOf);
+        ArgumentNullException.ThrowIfNull(readAsync);
+        if (Services.Any(service => service.ServiceType == typeof(ILiveView<TValue>) && ConnectionName.Equals(service.ServiceKey)))
+        {
+            throw new InvalidOperationException(
+                $"A live view of {typeof(TValue).Name} is already registered. Give each view its own type of value, such as a record.");
+        }
+
+        var registration = new DeploymentRegistration(Services, Services.IdOf(ConnectionName));
+        registration.Add(provider => provider.Deployment(ConnectionName).CreateLiveView(keyOf, readAsync));
+        registration.Add<ILiveView<TValue>>(ViewIn);
+        Services.AddBackgroundWork(ViewIn);
+        return this;
+
+        LiveView<TMessage, TValue> ViewIn(IServiceProvider provider)
+            => provider.GetRequiredKeyedService<LiveView<TMessage, TValue>>(ConnectionName);
+    }
+
+    /// <summary>
     /// Runs a background service on exactly one instance of your application: the one that holds a lease. When that
     /// instance stops or loses the lease, another instance creates and starts the service. The service's constructor
     /// can take an <see cref="ILease"/>, whose fencing token the service can pass to a database.
