@@ -68,7 +68,10 @@ internal sealed class DeploymentRoot
         JobStore = new JobStore(Store, application.GetRequiredKeyedService<IJobClock>(id.Name), jobs, Logger<JobStore>());
         var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
         _jobEnvironment = new JobEnvironment(
-            JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, _pipeline, Clock, Logger<JobHandler>());
+            JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, _pipeline, Clock, Logger<JobHandler>())
+        {
+            IsOfOtherServiceAsync = IsJobOfOtherServiceAsync,
+        };
         JobService = new JobService(_jobEnvironment, backend.CreateQueue, application.GetService<IHostApplicationLifetime>());
         Jobs = new RecurringJobs(JobService, JobStore);
         Migrations = new RecordMigrations(
@@ -232,6 +235,19 @@ internal sealed class DeploymentRoot
     {
         HasEndpoints = HasWebServer(),
     };
+
+    private async Task<bool> IsJobOfOtherServiceAsync(string name, CancellationToken cancellationToken)
+    {
+        // Hosts in memory have no reports, so a test learns of each second class at once.
+        if (Backend is not RedisBackend redis)
+        {
+            return true;
+        }
+
+        var reports = await redis.Instances.ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        var ofOthers = reports.Where(report => report.IsRunning && report.Service != Service);
+        return ofOthers.SelectMany(report => report.Jobs).Any(job => job.Name == name);
+    }
 
     private bool HasWebServer()
     {

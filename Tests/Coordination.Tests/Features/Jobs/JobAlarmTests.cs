@@ -152,6 +152,10 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     {
         await using var scene = new JobScene(redis.ConnectionString, Before);
         var first = await scene.StartAsync(Daily);
+        var reports = new InstanceReports(first.Client.Deployment);
+        await Eventually.TrueAsync(
+            async () => (await reports.ReadAllAsync(default)).SelectMany(report => report.Jobs).Any(job => job.Name == scene.Name),
+            "the first service has reported its job");
         var second = await scene.StartAsync<OtherJob>(Daily);
 
         scene.SetTime(At("2082-01-01T02:00Z"));
@@ -167,6 +171,43 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         await Eventually.TrueAsync(async () => !await first.IsDegradedAsync(), "the health recovers");
     }
 
+    [Fact]
+    public async Task Renamed_class_is_reported_only_if_its_rollout_does_not_end()
+    {
+        var service = $"jobs-{Guid.NewGuid():N}";
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Configure = app => app.Configure(options => options.ApplicationName = service),
+        };
+        var clock = new JumpingClock();
+        var old = await scene.StartAsync(Daily, clock: clock);
+        var renamed = await scene.StartAsync<OtherJob>(Daily);
+
+        await old.CheckJobsAsync();
+        await renamed.CheckJobsAsync();
+
+        Assert.False(await old.IsDegradedAsync());
+        Assert.False(await renamed.IsDegradedAsync());
+        Assert.False(scene.HasLogged("both use the job name"));
+
+        clock.Offset = TimeSpan.FromMinutes(30);
+        await old.CheckJobsAsync();
+        Assert.True(old.HasRaised(LogLevel.Error, $"job-name:{scene.Name}"));
+
+        clock.Offset = TimeSpan.Zero;
+        scene.SetTime(At("2082-01-01T02:00Z"));
+        await scene.UntilHistoryAsync(Succeeded);
+        Assert.Equal([1], scene.Runs.Select(run => run.Instance));
+    }
+
     private static double Sum(Telemetry telemetry, JobScene scene, string metric)
         => telemetry.With(scene.Name).Where(m => m.Name == metric).Sum(m => m.Value);
+
+    /// <summary>Shifts the timestamps, but not the timers.</summary>
+    private sealed class JumpingClock : TimeProvider
+    {
+        public TimeSpan Offset { get; set; }
+
+        public override long GetTimestamp() => base.GetTimestamp() + (long)(Offset.TotalSeconds * TimestampFrequency);
+    }
 }

@@ -15,4 +15,8 @@ internal sealed record JobEnvironment(
     IServiceScopeFactory Scopes,
     WorkPipeline Pipeline,
     TimeProvider Clock,
-    ILogger Logger);
+    ILogger Logger)
+{
+    /// <summary>Gets a function that returns true if a running instance of another service has a job with a given name.</summary>
+    public required Func<string, CancellationToken, Task<bool>> IsOfOtherServiceAsync { get; init; }
+}

@@ -8,11 +8,17 @@ namespace AspireRedis.Coordination;
 /// <remarks>Safe for concurrent use.</remarks>
 internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvironment environment)
 {
+    // Within one service, two classes are normal during a rollout that renames the class.
+    private static readonly TimeSpan s_rolloutPeriod = TimeSpan.FromMinutes(30);
+
     private readonly JobAlarms.Alarm _overdue = environment.Alarms.Create(job.Name, LogLevel.Warning);
     private readonly JobAlarms.Alarm _conflict = environment.Alarms.Create(job.Name, LogLevel.Error);
 
     // An instance that starts takes over the name, even from another class.
     private volatile bool _isStarting;
+
+    // The timestamp since which another class has the name; 0 while this one has it.
+    private long _replacedAt;
 
     // Each check looks for lost events in one page of jobs.
     private string? _nextPage;
@@ -55,17 +61,28 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
     {
         var isStarting = _isStarting;
         var storedClass = await environment.Store.SaveDeclarationAsync(job, isStarting, cancellationToken).ConfigureAwait(false);
-        var conflict = DescribeConflict(storedClass);
-        if (isStarting)
+        var isOtherClass = storedClass is not null && storedClass != job.Declaration.Class;
+        var isReplaced = isOtherClass && !isStarting;
+        _isStarting = false;
+        group.IsSuspended = isReplaced;
+        if (isReplaced)
         {
-            _isStarting = false;
-            LogStartWarnings(conflict);
-            conflict = null;
+            Interlocked.CompareExchange(ref _replacedAt, environment.Clock.GetTimestamp(), 0);
+        }
+        else
+        {
+            Volatile.Write(ref _replacedAt, 0);
         }
 
-        _conflict.Set(conflict);
-        group.IsSuspended = conflict is not null;
-        return conflict is null;
+        var isConflict = isOtherClass && !await MayBeRolloutAsync(cancellationToken).ConfigureAwait(false);
+        var conflict = isConflict ? DescribeConflict(storedClass!) : null;
+        if (isStarting)
+        {
+            LogStartWarnings(conflict);
+        }
+
+        _conflict.Set(isReplaced ? conflict : null);
+        return !isReplaced;
     }
 
     /// <summary>Updates the alarm for overdue jobs, and returns true if it is raised.</summary>
@@ -124,18 +141,24 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             => state.Open is not null || (state.DueAt() is { } dueAt && (dueAt <= now || state.EventTag is null));
     }
 
-    private Finding? DescribeConflict(string? storedClass)
+    private async Task<bool> MayBeRolloutAsync(CancellationToken cancellationToken)
     {
-        if (storedClass is null || storedClass == job.Declaration.Class)
+        var replacedAt = Volatile.Read(ref _replacedAt);
+        if (replacedAt != 0 && environment.Clock.GetElapsedTime(replacedAt) >= s_rolloutPeriod)
         {
-            return null;
+            return false;
         }
 
+        return !await environment.IsOfOtherServiceAsync(job.Name, cancellationToken).ConfigureAwait(false);
+    }
+
+    private Finding DescribeConflict(string storedClass)
+    {
         var text = $"The classes '{storedClass}' and '{job.Declaration.Class}' both use the job name {job.Name}, and only "
             + "the one that started last runs.";
         return new Finding(FindingSeverity.Warning, "Shared name", $"job-name:{job.Name}", text)
         {
-            Remedy = "Use two names, unless a deployment is renaming the class.",
+            Remedy = "Use two names, unless a rollout is still replacing one class with the other.",
         };
     }
 
