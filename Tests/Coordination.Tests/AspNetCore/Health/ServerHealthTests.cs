@@ -41,7 +41,11 @@ public sealed class ServerHealthTests
             await refused.ConnectAsync(own.Server.Node.Host, own.Server.Node.Port);
             await FoundAsync("connections");
         }
+
+        // A freeze can also cause rejections, for which a higher limit is no remedy.
         await SetAsync("maxclients", "10000");
+        await monitor.RefreshAsync(default);
+        Assert.DoesNotContain("server:connections", (await CheckAsync(host)).Data.Findings(), StringComparison.Ordinal);
 
         limits.MinFreeDisk = long.MaxValue;
         await FoundAsync("disk-space");

@@ -7,6 +7,7 @@ namespace AspireRedis.Coordination;
 internal static class ResourceRules
 {
     private const double MaxMemoryShare = 0.8;
+    private const double MinClientShare = 0.5;
 
     private static readonly TimeSpan s_reminderPeriod = TimeSpan.FromMinutes(5);
 
@@ -33,8 +34,15 @@ internal static class ResourceRules
         new(
             "connections",
             "Services cannot connect. Find the clients with CLIENT LIST, or raise maxclients.",
-            Servers(s => s.At - s.LastRejection < s_reminderPeriod, _ => "rejects connections")),
+            Servers(s => s.At - s.LastRejection < s_reminderPeriod && !IsFarBelowMaxClients(s), _ => "rejects connections")),
     ];
+
+    // Redis also counts the connections that its protected mode refuses, such as those that a client has closed during a freeze.
+    private static bool IsFarBelowMaxClients(ServerReading server)
+    {
+        var clients = server.Info.FindNumber("connected_clients") + (server.Info.FindNumber("cluster_connections") ?? 0);
+        return clients < MinClientShare * server.Info.FindNumber("maxclients");
+    }
 
     private static IEnumerable<ServerProblem> FindLowDiskSpace(DeploymentFacts facts)
     {
