@@ -215,7 +215,7 @@ public abstract class ConformanceCases : TestHosts
 
         OnEvent = (_, context, _) => CreditAsync(context);
         Deliveries.Clear();
-        Assert.Equal(2, (await DeadLetters.RequeueAllAsync(Stream)).Count);
+        Assert.Equal(2, (await DeadLetters.RequeueAllAsync(Stream, filter: null, evenIfCompensated: true)).Count);
 
         await SoonAsync(async () => Assert.Equal(5, await BalanceAsync()));
         Assert.Equal(["bank", "bank"], Deliveries.Select(delivery => delivery.Context.Group));

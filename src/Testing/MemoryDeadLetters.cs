@@ -10,7 +10,7 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
         return state.CallAsync(() => StreamOf(stream).DeadLetters.Find(id)?.Letter, cancellationToken);
     }
 
-    public override Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken)
+    protected override Task<string?> MoveToStreamAsync(string stream, string id, CancellationToken cancellationToken)
     {
         return state.CallAsync(() => Requeue(stream, id), cancellationToken);
     }

@@ -211,12 +211,23 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
+    private static StoredEntry WithField(StoredEntry entry, string name, string value)
+    {
+        var rawName = StreamFields.Raw(name);
+        var others = entry.Fields.Where(field => field.Name != rawName);
+        return entry with { Fields = [.. others, new(rawName, value)] };
+    }
+
     private void AddDeadLetter(StoredEntry entry, GiveUpReason reason)
     {
         if (StreamFields.DeriveEventId(entry.Key, entry.Id, entry.Fields) is { } eventId)
         {
-            var others = entry.Fields.Where(field => field.Name != StreamFields.RawEventId);
-            entry = entry with { Fields = [.. others, new(StreamFields.RawEventId, eventId)] };
+            entry = WithField(entry, StreamFields.EventId, eventId);
+        }
+
+        if (reason.IsCompensated)
+        {
+            entry = WithField(entry, StreamFields.Compensated, "1");
         }
 
         var fields = StreamFields.ToText(entry.Fields);

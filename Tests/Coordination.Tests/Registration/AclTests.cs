@@ -251,7 +251,7 @@ public sealed class AclTests
         await using var second = await ConsumerAsync(deletesHandled: true);
         await first.StopAsync();
         Assert.True(await letters.DeleteAsync(topic.Name, (await letters.ListAsync(topic.Name)).Items[0].Id));
-        Assert.Equal(1, (await letters.RequeueAllAsync(topic.Name, new() { Reason = "" })).Count);
+        Assert.Equal(1, (await letters.RequeueAllAsync(topic.Name, new() { Reason = "" }, evenIfCompensated: true)).Count);
         await Task.WhenAll(Enumerable.Range(20, 10).Select(n => publisher.Events.PublishAsync(new Numbered(n))));
         await UntilAsync(second, credits: 19, deadLetters: 1);
         await Eventually.TrueAsync(async () => await groups.ListAsync() is [{ Consumers: 1 }], "only the second instance counts");

@@ -109,11 +109,20 @@ internal sealed class GroupRow : StatusRow
     {
         var filter = new DeadLetterFilter { Groups = [status.Group] };
         string? cursor = null;
+        var skipped = 0;
         do
         {
             var batch = await _deadLetters.RequeueAllAsync(status.Stream, filter, cursor, cancellationToken: token);
             cursor = batch.Next;
+            skipped += batch.Skipped;
         }
         while (cursor is not null);
+
+        if (skipped > 0)
+        {
+            throw new InvalidOperationException(
+                $"The command has skipped {Finding.Count(skipped, "dead letter")} of {status.Stream}, because the give-up handler has "
+                + "run. It has requeued all others. To requeue a compensated event, confirm that on the page for operators.");
+        }
     }
 }

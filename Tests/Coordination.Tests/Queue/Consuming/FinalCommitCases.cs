@@ -576,7 +576,7 @@ public abstract class FinalCommitCases : TestHosts
 
     private async Task RequeueAsync(int deadLetters = 0)
     {
-        Assert.Equal(1, (await DeadLetters.RequeueAllAsync(Stream)).Count);
+        Assert.Equal(1, (await DeadLetters.RequeueAllAsync(Stream, filter: null, evenIfCompensated: true)).Count);
         await UntilFinishedAsync(deadLetters);
     }
 

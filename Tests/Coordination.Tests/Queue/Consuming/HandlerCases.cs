@@ -214,9 +214,9 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
         Assert.Equal(listed[^1].Fields, (await letters.FindAsync(listed[^1].Stream, listed[^1].Id))!.Fields);
 
         Volatile.Write(ref isPoison, false);
-        Assert.NotNull(await letters.RequeueAsync(stream, listed[^1].Id));
-        var first = await letters.RequeueAllAsync(stream, count: 5);
-        Assert.Equal(new(Events - 6, null), await letters.RequeueAllAsync(stream, cursor: first.Next));
+        Assert.NotNull(await letters.RequeueAsync(stream, listed[^1].Id, evenIfCompensated: true));
+        var first = await letters.RequeueAllAsync(stream, filter: null, evenIfCompensated: true, count: 5);
+        Assert.Equal(new(Events - 6, null), await letters.RequeueAllAsync(stream, filter: null, evenIfCompensated: true, first.Next));
 
         await Eventually.HoldsAsync(
             async () => Assert.All(await Task.WhenAll(ids.Select(host.Store.BalanceAsync)), balance => Assert.Equal(1, balance)),

@@ -50,6 +50,9 @@ internal static partial class StreamFields
     /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
     public const string OnlyFor = "only_for_group";
 
+    /// <summary>Marks a dead letter whose give-up handler has run. The event keeps this field if it is requeued.</summary>
+    public const string Compensated = "aspireredis_compensated";
+
     /// <summary>Marks a timer that repeats failed or postponed work. The queue counts it among the retries.</summary>
     private const string QueuedAsRetry = "queued_as_retry";
 
@@ -127,7 +130,8 @@ internal static partial class StreamFields
     internal static bool IsMetadata(string name)
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
-            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry;
+            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry
+            or Compensated;
     }
 
     /// <summary>Returns true if this library has written an entry, and no operator has edited it.</summary>
@@ -220,7 +224,7 @@ internal static partial class StreamFields
     }
 
     /// <summary>Returns whether the library needs a field to identify or route a requeued event, so that nobody may edit it.</summary>
-    internal static bool IsFixed(string name) => name is EventId or OnlyFor or Packed or OwnEntry;
+    internal static bool IsFixed(string name) => name is EventId or OnlyFor or Packed or OwnEntry or Compensated;
 
     /// <summary>Returns false if the text is not in the format that this library writes.</summary>
     private static bool TryReadNetstrings(ReadOnlySpan<byte> rest, [NotNullWhen(true)] out List<RedisValue>? texts)

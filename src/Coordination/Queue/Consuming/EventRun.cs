@@ -157,7 +157,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
                 return;
             }
 
-            _decisions[index] = decision;
+            _decisions[index] = NoteCompensation(events[index], decision);
             if (decision.Scope != RetryScope.Event)
             {
                 ReturnRest();
@@ -328,6 +328,22 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         }
 
         return delivery.IsGivingUp ? delivery.DeadLettered(attempts) : delivery.Handled();
+    }
+
+    // A give-up handler that has failed, hung or crashed counts too, because it may have had a part of its effect.
+    private DeliveryDecision NoteCompensation(QueuedEvent queued, DeliveryDecision decision)
+    {
+        if (decision is not { Outcome: EntryOutcome.DeadLettered, Attempts: { GivenUp: { } reason } attempts })
+        {
+            return decision;
+        }
+
+        if (reason.Cause is StreamDecodeException || group.Routes.Of(queued.Fields) is not { HasGiveUpHandler: true })
+        {
+            return decision;
+        }
+
+        return decision with { Attempts = attempts with { GivenUp = reason with { IsCompensated = true } } };
     }
 
     private List<int> RunningIndexes()

@@ -18,11 +18,11 @@ function dead_letter.format(group, entry, reason, stack_trace, time)
   }
 end
 
--- Stores the id that was derived for an entry without one. A requeue gives the entry another id, and can change its fields.
-function dead_letter.set_event_id(fields, event_id)
+-- Sets a field of the event. Unlike the fields of the failure, it survives a requeue.
+function dead_letter.set_field(fields, name, value)
   local position = 1
-  while fields[position] and fields[position] ~= 'event_id' do position = position + 2 end
-  fields[position], fields[position + 1] = 'event_id', event_id
+  while fields[position] and fields[position] ~= name do position = position + 2 end
+  fields[position], fields[position + 1] = name, value
 end
 
 -- Returns nil if the fields are not those of a dead letter.

@@ -98,7 +98,9 @@ local function new_settler(call, tickets, notes, held_until)
       return true
     end
     local stack_trace = has_room_for_stack_trace() and notes.cause_of(id, detail) or ''
-    if detail.eventId then dead_letter.set_event_id(entry[2], detail.eventId) end
+    -- A derived id must be stored, because a requeue gives the entry another id, and can change its fields.
+    if detail.eventId then dead_letter.set_field(entry[2], 'event_id', detail.eventId) end
+    if detail.attempts.givenUp.isCompensated then dead_letter.set_field(entry[2], 'aspireredis_compensated', '1') end
     local fields = dead_letter.format(group, entry, detail.attempts.givenUp, stack_trace, call.now)
     local added = redis.pcall('XADD', dead_letters, '*', unpack(fields))
     if type(added) == 'string' then return true end

@@ -7,6 +7,9 @@ internal abstract class EventRoute(EventType type)
 
     public bool IsBatched => this is IBatchRoute;
 
+    /// <summary>Gets a value indicating whether <see cref="GiveUpAsync"/> calls an <see cref="IGiveUpHandler{T}"/>.</summary>
+    public virtual bool HasGiveUpHandler => false;
+
     /// <summary>Handles an event. If it throws, <see cref="EventRun.Decide"/> makes the decision.</summary>
     public abstract Task<DeliveryDecision> HandleAsync(Delivery delivery);
 

@@ -7,15 +7,16 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     where T : class
     where THandler : notnull
 {
+    public override bool HasGiveUpHandler => typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>));
+
     public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
-        var hasGiveUpHandler = typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>));
-        if (hasGiveUpHandler && await delivery.IsInInboxAsync(scopes).ConfigureAwait(false))
+        if (HasGiveUpHandler && await delivery.IsInInboxAsync(scopes).ConfigureAwait(false))
         {
             return delivery.Handled();
         }
 
-        if (hasGiveUpHandler && !delivery.KeepsCrashing)
+        if (HasGiveUpHandler && !delivery.KeepsCrashing)
         {
             await CallAsync(delivery, NotifyAsync).ConfigureAwait(false);
         }

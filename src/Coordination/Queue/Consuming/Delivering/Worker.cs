@@ -123,7 +123,13 @@ internal sealed class Worker(GroupContext group, Action wake)
         {
             var undecoded = new Delivery(group, run, queued, StreamFields.NoHeaders);
             var hasCommitted = await undecoded.TryResumeAsync().ConfigureAwait(false);
-            return hasCommitted ? undecoded.Handled() : undecoded.DeadLettered(queued.Attempts.GiveUp(e.Message, e));
+            if (hasCommitted)
+            {
+                return undecoded.Handled();
+            }
+
+            // If an instance that could read the event has given it up, its give-up handler may have run.
+            return undecoded.DeadLettered(undecoded.IsGivingUp ? queued.Attempts : queued.Attempts.GiveUp(e.Message, e));
         }
 
         var attempts = queued.Attempts;

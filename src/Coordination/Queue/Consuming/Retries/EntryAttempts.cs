@@ -72,6 +72,9 @@ internal sealed record GiveUpReason(string Text, string TraceId, long Deliveries
 {
     public const int MaxLength = 400;
 
+    /// <inheritdoc cref="DeadLetter.IsCompensated"/>
+    public bool IsCompensated { get; init; }
+
     /// <summary>Gets the last exception of the handler; null if it is unknown, or if Redis already has its text.</summary>
     [JsonIgnore]
     public Exception? Cause { get; init; }

@@ -25,4 +25,10 @@ public sealed record DeadLetter(
     /// <summary>Gets the last exception with its stack trace, up to 8,000 characters; null if it is unknown, as after a crash.</summary>
     /// <remarks>Once a partition has 100 dead letters, each group stores only one stack trace a minute.</remarks>
     public string? StackTrace { get; init; }
+
+    /// <summary>
+    /// Gets a value indicating whether an <see cref="IGiveUpHandler{T}"/> has run for the event, successfully or not.
+    /// </summary>
+    /// <remarks>Requeuing such a dead letter needs a confirmation, because its handler could ship an order that was refunded.</remarks>
+    public bool IsCompensated => Fields.ContainsKey(StreamFields.Compensated);
 }

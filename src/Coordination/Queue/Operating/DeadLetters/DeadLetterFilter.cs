@@ -19,6 +19,9 @@ public sealed record DeadLetterFilter
     /// </summary>
     public TimeSpan? OlderThan { get; set; }
 
+    /// <summary>Gets or sets the value that <see cref="DeadLetter.IsCompensated"/> must have. Null, the default, means either.</summary>
+    public bool? IsCompensated { get; set; }
+
     /// <summary>Gets the condition that an operator's search adds; null for none.</summary>
     internal Func<DeadLetter, bool>? Search { get; init; }
 
@@ -41,6 +44,11 @@ public sealed record DeadLetterFilter
         }
 
         if (EventType is not null && letter.Fields.GetValueOrDefault(StreamFields.EventType) != EventType)
+        {
+            return false;
+        }
+
+        if (IsCompensated is not null && letter.IsCompensated != IsCompensated)
         {
             return false;
         }

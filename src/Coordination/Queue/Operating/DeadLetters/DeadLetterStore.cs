@@ -63,13 +63,46 @@ internal abstract class DeadLetterStore : IDeadLetters
         int count = IDeadLetters.MaxPage,
         CancellationToken cancellationToken = default)
     {
+        return RequeueAllAsync(stream, filter, evenIfCompensated: false, cursor, count, cancellationToken);
+    }
+
+    public async Task<DeadLetterBatch> RequeueAllAsync(
+        string stream,
+        DeadLetterFilter? filter,
+        bool evenIfCompensated,
+        string? cursor = null,
+        int count = IDeadLetters.MaxPage,
+        CancellationToken cancellationToken = default)
+    {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        return ScanAsync(stream, filter, cursor, requeued => requeued == count, TryRequeueAsync, cancellationToken);
+        var skipped = 0;
+        var batch = await ScanAsync(stream, filter, cursor, requeued => requeued == count, TryRequeueAsync, cancellationToken)
+            .ConfigureAwait(false);
+        return batch with { Skipped = skipped };
 
         async Task<bool> TryRequeueAsync(DeadLetter letter)
         {
-            return await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
+            if (letter.IsCompensated && !evenIfCompensated)
+            {
+                skipped++;
+                return false;
+            }
+
+            return await MoveToStreamAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
         }
+    }
+
+    public Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken)
+        => RequeueAsync(stream, id, evenIfCompensated: false, cancellationToken);
+
+    public async Task<string?> RequeueAsync(string stream, string id, bool evenIfCompensated, CancellationToken cancellationToken)
+    {
+        if (!evenIfCompensated)
+        {
+            ThrowIfCompensated(await FindAsync(stream, id, cancellationToken).ConfigureAwait(false));
+        }
+
+        return await MoveToStreamAsync(stream, id, cancellationToken).ConfigureAwait(false);
     }
 
     public Task<DeadLetterBatch> DeleteAllAsync(
@@ -89,8 +122,6 @@ internal abstract class DeadLetterStore : IDeadLetters
     }
 
     public abstract Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken);
-
-    public abstract Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken);
 
     public abstract Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken);
 
@@ -116,6 +147,19 @@ internal abstract class DeadLetterStore : IDeadLetters
 
         return (found, StreamEntryId.Normalise(entryId));
     }
+
+    protected static void ThrowIfCompensated(DeadLetter? letter)
+    {
+        if (letter is { IsCompensated: true })
+        {
+            throw new InvalidOperationException(
+                $"The give-up handler of the group '{letter.Group}' has run for the dead letter {letter.Id}, so the event may be "
+                + "compensated. Delete the dead letter. To handle the event anyway, requeue it with evenIfCompensated.");
+        }
+    }
+
+    /// <summary>Requeues a dead letter without a check. Returns the id of the new entry, or null if there is no such letter.</summary>
+    protected abstract Task<string?> MoveToStreamAsync(string stream, string id, CancellationToken cancellationToken);
 
     protected abstract Task<IReadOnlyList<StreamPart>> PartsOfAsync(string stream, CancellationToken cancellationToken);
 

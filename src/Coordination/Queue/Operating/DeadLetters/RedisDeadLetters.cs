@@ -19,7 +19,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         return found is null ? null : Read(found.Part, found.Entry);
     }
 
-    public override async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken)
+    protected override async Task<string?> MoveToStreamAsync(string stream, string id, CancellationToken cancellationToken)
     {
         if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
         {
@@ -29,17 +29,31 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         return await RequeueAsync(location.Part, [location.EntryId], cancellationToken).ConfigureAwait(false);
     }
 
+    public Task<string?> RequeueAsync(
+        string stream,
+        string id,
+        IReadOnlyDictionary<string, string?> changes,
+        CancellationToken cancellationToken)
+        => RequeueAsync(stream, id, changes, evenIfCompensated: false, cancellationToken);
+
     /// <summary>Requeues a dead letter with changed fields. A null value removes its field.</summary>
     /// <returns>The id of the new stream entry, or null if the dead letter does not exist.</returns>
+    /// <exception cref="InvalidOperationException">The dead letter is compensated, and the call does not confirm the requeue.</exception>
     public async Task<string?> RequeueAsync(
         string stream,
         string id,
         IReadOnlyDictionary<string, string?> changes,
+        bool evenIfCompensated,
         CancellationToken cancellationToken)
     {
         if (await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } found)
         {
             return null;
+        }
+
+        if (!evenIfCompensated)
+        {
+            ThrowIfCompensated(Read(found.Part, found.Entry));
         }
 
         List<RedisValue> arguments = [found.Entry.Id];
