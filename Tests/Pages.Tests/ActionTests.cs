@@ -1,3 +1,5 @@
+using System.Net;
+using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
@@ -10,6 +12,49 @@ namespace AspireRedis.Pages.Tests;
 public sealed class ActionTests(Chromium chromium) : IClassFixture<Chromium>
 {
     private const string Job = "reports/leap-day";
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Dialog_for_editing_says_that_the_tenant_and_its_fairness_key_belong_together()
+    {
+        await using var host = await StartWithTenantsAsync();
+        await host.KillAsync(new MailRequested("north", "Hello"));
+        await host.Get<IConsumerGroups>().PauseKeyAsync(Mails, "mailers", "south");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("Events").ClickAsync();
+        await tab.Button("mail-requested").ClickAsync();
+
+        await tab.AnswerAsync("Edit and requeue");
+
+        await tab.ShowsAsync("The event's tenant and the field fairness_key belong together, so change both or neither.");
+        await tab.AssertAccessibleAsync();
+        await tab.Page.GetByLabel("orderId").FillAsync("south");
+        await tab.Page.GetByLabel("fairness_key").FillAsync("south");
+        await tab.AnswerAsync("Requeue with changes");
+        await tab.Link("Overview").ClickAsync();
+        await Expect(tab.Link("1 unfinished of south")).ToBeVisibleAsync();
+        Assert.Empty(host.Mailer.Sent);
+    }
+
+    [Fact]
+    public async Task Query_without_a_required_parameter_names_it()
+    {
+        await using var host = await StartAsync();
+        using var http = host.ClientOf("ann");
+        (string Query, string Missing)[] queries =
+        [
+            ("jobs", "name"), ("jobs?name=", "name"), ("sagas", "name"), ("sagas/ids", "name"), ("records", "id"),
+            ("events?state=dead", "stream"), ("dead-letters", "stream"), ("keys", "stream"),
+            ($"keys?stream={Mails}", "group"), ($"keys?stream={Mails}&group=mailers", "key"),
+        ];
+
+        foreach (var (query, missing) in queries)
+        {
+            using var response = await http.GetAsync(query);
+
+            var problem = await response.Content.ReadFromJsonAsync<JsonElement>();
+            Assert.Equal((HttpStatusCode.BadRequest, $"The query needs the parameter '{missing}'."), (response.StatusCode, problem.Text("detail")));
+        }
+    }
 
     [ProgramFact(RequiredProgram.Chromium)]
     public async Task Quiet_tenant_is_paused_by_name_and_a_deletion_spares_its_later_events()

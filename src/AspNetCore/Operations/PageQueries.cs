@@ -80,7 +80,7 @@ internal static class PageQueries
     /// </summary>
     public static async Task<object> GetDeadLettersAsync(PageScope scope)
     {
-        var stream = scope.RequireStream(scope.Query["stream"]);
+        var stream = scope.RequireStream(scope.Require("stream"));
 
         // Reads 'until' before the count. In the reverse order, a dead letter that arrives in between would be requeued
         // or deleted, although it is not in the count that the operator confirms.
@@ -105,17 +105,17 @@ internal static class PageQueries
     /// <summary>Returns the number of a fairness key's unfinished events, and the <c>until</c> that limits a deletion to these.</summary>
     public static async Task<object> GetBacklogAsync(PageScope scope)
     {
-        var query = scope.Query;
-        var stream = scope.RequireStream(query["stream"]);
-        var (count, until) = await scope.Groups.MeasureBacklogAsync(stream, query["group"]!, query["key"]!, scope.Aborted).ConfigureAwait(false);
+        var stream = scope.RequireStream(scope.Require("stream"));
+        var group = scope.Require("group");
+        var key = scope.Require("key");
+        var (count, until) = await scope.Groups.MeasureBacklogAsync(stream, group, key, scope.Aborted).ConfigureAwait(false);
         return new { count, until };
     }
 
     /// <summary>Returns the records with an id, of the types that the application has allowed.</summary>
     public static async Task<object> GetRecordsAsync(PageScope scope)
     {
-        string? id = scope.Query["id"];
-        ArgumentException.ThrowIfNullOrEmpty(id);
+        var id = scope.Require("id");
         scope.LogRead();
 
         var queries = scope.Options.Records.SelectMany(name => StoredNamesOf(scope, name)).Select(name => FindRecordAsync(scope, name, id));
@@ -125,7 +125,7 @@ internal static class PageQueries
 
     public static async Task<object> GetJobsAsync(PageScope scope)
     {
-        string name = scope.Query["name"]!;
+        var name = scope.Require("name");
         string? cursor = scope.Query["cursor"];
         var search = scope.Query["search"].ToString();
 
@@ -168,7 +168,7 @@ internal static class PageQueries
     {
         var parameters = scope.Query;
         var state = scope.Parse<EventState>("state");
-        var stream = scope.RequireStream(parameters["stream"]);
+        var stream = scope.RequireStream(scope.Require("stream"));
         var isSingle = parameters["single"] == "true";
         string? search = parameters["search"];
 

@@ -143,6 +143,14 @@ internal sealed class PageScope(
     public string? SagaOf(string stream)
         => SagaLayout.ReportedBy(Instances).Select(saga => saga.Name).FirstOrDefault(name => SagaLayout.StreamOf(name) == stream);
 
+    /// <summary>Returns a query parameter that the request must have.</summary>
+    /// <exception cref="ArgumentException">The parameter is missing or empty.</exception>
+    public string Require(string parameter)
+    {
+        string? value = Query[parameter];
+        return string.IsNullOrEmpty(value) ? throw new ArgumentException($"The query needs the parameter '{parameter}'.") : value;
+    }
+
     /// <summary>Returns the value that a query parameter names.</summary>
     /// <remarks><c>Enum.TryParse</c> would also accept numbers and lists.</remarks>
     /// <exception cref="ArgumentException">The parameter is not the name of a value.</exception>

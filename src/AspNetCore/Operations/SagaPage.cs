@@ -27,7 +27,7 @@ internal static class SagaPage
     public static async Task<object> GetAsync(PageScope scope)
     {
         var query = scope.Query;
-        var store = Open(scope, query["name"]);
+        var store = Open(scope, scope.Require("name"));
         scope.LogRead();
         if (query["id"] is [{ } id])
         {
@@ -73,7 +73,7 @@ internal static class SagaPage
     /// <summary>Returns the ids that limit a repair to the sagas that now have a status and a step.</summary>
     public static async Task<object> GetIdsAsync(PageScope scope)
     {
-        var store = Open(scope, scope.Query["name"]);
+        var store = Open(scope, scope.Require("name"));
         scope.LogRead();
         var ids = await store.ListRepairableAsync(scope.Parse<SagaStatus>("status"), scope.Query["step"], scope.Aborted).ConfigureAwait(false);
         return new { ids };

@@ -9,6 +9,8 @@ import { button, errorBanner, externalLink, facts, notify, submitButton, withLoa
 
 const timeTitles = { dead: "Given up", scheduled: "Due" };
 const externalAdvice = "Another program reads in this group. It must acknowledge and retry its entries itself.";
+const fairnessAdvice = "The event's tenant and the field fairness_key belong together, so change both or neither. "
+  + "Only fairness_key decides in which tenant's turn the event is handled, and which pause applies.";
 
 /** Shows everything about an event. Calls onMoved after an action has moved it to another state. */
 export async function showEvent(row, overview, onMoved) {
@@ -225,6 +227,7 @@ function edit(row, save, finish) {
   const problem = h("div", { role: "alert" });
   const form = h("form",
     h("p.muted", "The changed event replaces the dead letter. It keeps its event id and its hidden fields."),
+    fieldOf(row, "fairness_key") !== undefined && h("p.banner.info", fairnessAdvice),
     editors.map(editor => h("label", h("span", editor.name), editor.input)),
     h("details", h("summary", "Add a field"), h("label", "Name", newName), h("label", "Value", newValue)),
     problem,

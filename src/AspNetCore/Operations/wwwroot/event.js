@@ -41,8 +41,13 @@ export function payloadOf(row) {
 
 export const haveSameGroup = (a, b) => a.stream === b.stream && a.group === b.group;
 
-/** Returns true if a dead letter was made from the entry of a row. */
+/** Returns true if the first row is a dead letter that was made from the entry of the second. */
 export function isDeadLetterOf(letter, row) {
+  // Dead letters have a stream of their own, so the id of one can equal that of any entry.
+  if (letter.state !== "dead" || row.state === "dead") {
+    return false;
+  }
+
   const [entryId, partition] = row.id.split("@");
   const [, letterPartition] = letter.id.split("@");
   return haveSameGroup(letter, row) && letter.entryId === entryId && letterPartition === partition;
@@ -73,17 +78,46 @@ export function figureOf(overview, state, filter = {}) {
 
 /** Returns a message for each reason why the selected streams cannot all be read. */
 export function streamFailuresOf(overview, filter = {}) {
-  const selected = selectStreams(overview, filter);
-  const failures = selected
+  const failures = selectStreams(overview, filter)
     .filter(stream => stream.error)
     .map(stream => `The stream ${stream.name} cannot be read: ${stream.error}`);
-  const isKnown = filter.stream && selected.length > 0;
-  return isKnown ? failures : [...reportFailuresOf(overview, "streams"), ...failures];
+  return lacksReports(overview, filter) ? [...reportFailuresOf(overview, "streams"), ...failures] : failures;
+}
+
+/** Remembers which of the selected streams an overview could not read, so that a view can tell when they return. */
+export class MissedStreams {
+  #filter;
+  #names;
+
+  constructor(overview, filter = {}) {
+    this.#filter = filter;
+    this.#names = this.#namesIn(overview);
+  }
+
+  get isEmpty() {
+    return this.#names.size === 0;
+  }
+
+  hasAnyReturned(overview) {
+    return !this.#names.isSubsetOf(this.#namesIn(overview));
+  }
+
+  /** The name null stands for the streams of other services, which are unknown without their reports. */
+  #namesIn(overview) {
+    const selected = selectStreams(overview, this.#filter);
+    const names = selected.filter(stream => stream.error).map(stream => stream.name);
+    return new Set(lacksReports(overview, this.#filter) ? [...names, null] : names);
+  }
 }
 
 /** The page learns of other services' streams, sagas and jobs from their reports. Returns a message if that fails. */
 export function reportFailuresOf({ instancesError }, subject) {
   return instancesError ? [`The ${subject} of other services are unknown: ${instancesError}`] : [];
+}
+
+function lacksReports(overview, filter) {
+  const isKnown = filter.stream && selectStreams(overview, filter).length > 0;
+  return Boolean(overview.instancesError) && !isKnown;
 }
 
 function selectStreams(overview, filter) {

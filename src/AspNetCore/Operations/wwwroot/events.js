@@ -26,8 +26,8 @@ export function events(root, parameters, leaving) {
     overview = latest;
     if (!listing) {
       start();
-    } else if (!work && listing.isShort && listing.isOutOfDate(overview)) {
-      await readAgain();
+    } else if (!work) {
+      await catchUp();
     }
 
     if (group && !key && !search) {
@@ -43,6 +43,17 @@ export function events(root, parameters, leaving) {
 
     // The element survives a change of the URL, and ignores its attributes once the user has changed it.
     root.querySelector("select").value = parameters.stream ?? "";
+  }
+
+  /** Reads what an outage has kept from the list, and keeps a short list current. */
+  async function catchUp() {
+    if (listing.missedStreams.hasAnyReturned(overview)) {
+      start();
+    } else if (listing.isShort && listing.isOutOfDate(overview)) {
+      await readAgain();
+    } else if (failure) {
+      run(readPage);
+    }
   }
 
   /** Replaces the rows in one step, so that the list does not flicker. */
@@ -76,10 +87,10 @@ export function events(root, parameters, leaving) {
     const cancellation = new AbortController();
     const signal = AbortSignal.any([leaving, cancellation.signal]);
     work = { text, cancel: () => cancellation.abort() };
-    failure = null;
     draw();
     try {
       await steps(signal);
+      failure = null;
     } catch (error) {
       failure = signal.aborted ? null : error.message;
     }
@@ -176,7 +187,7 @@ export function events(root, parameters, leaving) {
   }
 
   function hasUnknownStreams() {
-    return streamFailuresOf(overview, parameters).length > 0;
+    return !listing.missedStreams.isEmpty || streamFailuresOf(overview, parameters).length > 0;
   }
 
   function actionsForAll() {

@@ -1,4 +1,4 @@
-import { isDeadLetterOf, readEvents, streamFailuresOf } from "./event.js";
+import { isDeadLetterOf, MissedStreams, readEvents, streamFailuresOf } from "./event.js";
 import { selectedTab, sourcesOfTab } from "./filters.js";
 import { sum } from "./format.js";
 
@@ -10,6 +10,7 @@ export const keyOf = row => JSON.stringify([row.state, row.stream, row.group, ro
 export class Listing {
   examined = 0;
   total;
+  missedStreams;
   #rows = new Map();
   #parameters;
   #sources;
@@ -19,6 +20,7 @@ export class Listing {
     this.#parameters = parameters;
     this.#sources = sourcesOfTab(overview, selectedTab(parameters), parameters);
     this.#counts = this.#countsIn(overview);
+    this.missedStreams = new MissedStreams(overview, parameters);
     this.total = sum(this.#sources, source => source.size);
   }
 

@@ -21,26 +21,29 @@ const byQueueAndName = (a, b) => b.waiting - a.waiting || a.resource.localeCompa
 // The ids of one process start with the same 32 characters.
 const processOf = id => h("code", { title: id }, id.slice(0, 8));
 
-/** Lists the locks that are in use. Finding them scans all keys, so the view refreshes only on request. */
+/** Lists the locks that are in use. Finding them scans all keys, so only a request or a failure repeats it. */
 export function locks(root, parameters, leaving) {
   const found = new Map();
   const cancellation = new AbortController();
   let started;
   let failure;
-  let isRunning = true;
+  let isRunning = false;
   let isComplete = false;
   return refresh;
 
   function refresh() {
-    if (!started) {
-      started = new Date();
+    if (!started || (failure && !isRunning)) {
       scan();
     }
   }
 
   async function scan() {
     const signal = AbortSignal.any([leaving, cancellation.signal]);
+    // A cursor is not valid on a server that has restarted, so each scan starts at the beginning.
     let cursor;
+    found.clear();
+    started = new Date();
+    isRunning = true;
     try {
       while (!isComplete && found.size < maxLocks) {
         draw();
@@ -50,6 +53,7 @@ export function locks(root, parameters, leaving) {
         }
         cursor = page.next;
         isComplete = cursor === null;
+        failure = null;
       }
     } catch (error) {
       failure = signal.aborted ? null : error.message;

@@ -12,3 +12,8 @@ export function refreshNow() {
 
 /** Opens the current view again, so that it repeats its search. */
 export const reopen = () => dispatchEvent(new Event("reopen"));
+
+/** Signals to the current view that its refresh is slow or has failed. */
+export const markOutdated = () => dispatchEvent(new Event("outdated"));
+
+export const onOutdated = (listener, leaving) => addEventListener("outdated", listener, { signal: leaving });

@@ -5,7 +5,7 @@ import { count, endOfWait, number, timeSpan } from "./format.js";
 import { groupsOf, isStopped, pauseButton, resumeButton } from "./groups.js";
 import { keysOf } from "./keys.js";
 import { unfinishedOf } from "./migrations.js";
-import { linkTo } from "./navigation.js";
+import { linkTo, onOutdated } from "./navigation.js";
 import { badge, muted, numberLink, table } from "./widgets.js";
 
 const maxSamples = 90;
@@ -40,7 +40,9 @@ export function recordSample(state) {
 
 export function overview(root, parameters, leaving) {
   let latest;
-  let others = null;
+  let others = [];
+  let isCurrent = false;
+  onOutdated(showAsOutdated, leaving);
   return refresh;
 
   async function refresh(state) {
@@ -48,14 +50,22 @@ export function overview(root, parameters, leaving) {
     latest = state;
     show();
     others = await readOtherFindings(leaving);
+    isCurrent = true;
     if (!leaving.aborted) {
       show();
     }
   }
 
+  function showAsOutdated() {
+    isCurrent = false;
+    if (latest) {
+      show();
+    }
+  }
+
   function show() {
-    const hasLooked = others !== null && streamFailuresOf(latest).length === 0;
-    draw(root, latest, merge(latest.findings, others ?? []), hasLooked ? "No problem found" : "Checking…");
+    const hasLooked = isCurrent && streamFailuresOf(latest).length === 0;
+    draw(root, latest, merge(latest.findings, others), hasLooked ? "No problem found" : "Checking…");
   }
 }
 

@@ -4,7 +4,7 @@ import { byId, h, render } from "./dom.js";
 import { events } from "./events.js";
 import { jobs } from "./jobs.js";
 import { locks } from "./locks.js";
-import { linkTo } from "./navigation.js";
+import { linkTo, markOutdated } from "./navigation.js";
 import { overview, recordSample } from "./overview.js";
 import { sagas } from "./sagas.js";
 import { servers } from "./servers.js";
@@ -13,7 +13,7 @@ import { story } from "./story.js";
 import { badge, button, withLoadingSign } from "./widgets.js";
 
 const refreshMilliseconds = 2_000;
-// A refresh that nobody waits for shows a sign of loading only if it is unusually slow.
+// After this time, the figures count as old, and even a refresh that nobody waits for shows a sign of loading.
 const slowRefreshMilliseconds = 3_000;
 // Each view is a function that takes its element, its parameters and an abort signal. It returns a function that
 // refreshes the view.
@@ -57,6 +57,7 @@ async function refresh() {
   refreshes++;
   const ownNumber = refreshes;
   const isNewest = () => ownNumber === refreshes;
+  const slowTimer = setTimeout(() => isNewest() && showSlowRefresh(), slowRefreshMilliseconds);
   let failure = null;
   try {
     const state = await get("overview");
@@ -67,10 +68,17 @@ async function refresh() {
     failure = latest ? `${error.message} The data below may be out of date.` : error.message;
   }
 
+  clearTimeout(slowTimer);
   if (!isNewest()) {
     return;
   }
 
+  if (failure !== null) {
+    markOutdated();
+  }
+
+  byId("slow").hidden = true;
+  byId("slow").replaceChildren();
   render(byId("problem"), failure);
   byId("problem").hidden = failure === null;
   render(byId("user"),
@@ -82,6 +90,15 @@ async function refresh() {
   if (!document.hidden) {
     timer = setTimeout(() => withLoadingSign(refresh(), slowRefreshMilliseconds), refreshMilliseconds);
   }
+}
+
+function showSlowRefresh() {
+  if (latest && byId("problem").hidden) {
+    byId("slow").hidden = false;
+    render(byId("slow"), "The service or Redis is slow to answer. The data below may be out of date.");
+  }
+
+  markOutdated();
 }
 
 async function show(state) {

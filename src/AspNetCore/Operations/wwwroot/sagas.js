@@ -31,9 +31,10 @@ const link = (selection, text) => h("a", { href: linkTo("sagas", selection) }, t
 const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
 const waitsForSignal = saga => saga.status === "Waiting" && Boolean(saga.awaitedSignal);
 
-/** Returns the sagas with an id. A type that cannot be read adds a text to the failures. */
-export async function findSagas(state, id, failures, signal) {
+/** Returns the sagas with an id, and a message for each type that cannot be read. */
+export async function findSagas(state, id, signal) {
   const found = [];
+  const failures = [];
   for (const name of namesIn(state)) {
     try {
       const { saga, undoReason } = await get("sagas", { name, id }, signal);
@@ -41,10 +42,10 @@ export async function findSagas(state, id, failures, signal) {
         found.push({ name, saga, undoReason });
       }
     } catch (error) {
-      failures.add(`The saga ${name} cannot be read: ${error.message}`);
+      failures.push(`The saga ${name} cannot be read: ${error.message}`);
     }
   }
-  return found;
+  return { found, failures };
 }
 
 export function sagaLink({ name, saga, undoReason }) {
@@ -124,6 +125,11 @@ async function list(selection, state, signal) {
   }
 
   const page = await get("sagas", selection, signal);
+  if (selection.cursor && page.items.length === 0) {
+    returnToFirstPage(selection, signal);
+    return list(selection, state, signal);
+  }
+
   const statuses = page.counts.filter(total => !total.step);
   const steps = page.counts.filter(total => total.step && (total.count > 0 || total.step === selection.step));
   const mayRepair = state.mayAct && page.items.some(saga => !saga.hasEnded);
@@ -136,7 +142,7 @@ async function list(selection, state, signal) {
     h("h1", "Sagas"),
     h("div.selectors", typeTabs(name, state), tabs("Status", statuses.map(tabOf)), tabs("Step", steps.map(tabOf))),
     h("div", reportFailuresOf(state, "sagas").map(errorBanner), groupBanner(name, state)),
-    h("div.actions", mayRepair && actionsForAll(selection, page, groupOf(name, state))),
+    h("div.actions", mayRepair && actionsForAll(selection, page, groupOf(name, state), signal)),
     table({ items: page.items, keyOf: saga => saga.id, columns, emptyText: "No saga has this status." }),
     page.next && h("p", link({ ...selection, cursor: page.next }, "Next page")),
   ];
@@ -147,8 +153,17 @@ async function list(selection, state, signal) {
   }
 }
 
+/** A cursor can lie behind all sagas once they have changed. */
+function returnToFirstPage(selection, leaving) {
+  delete selection.cursor;
+  if (!leaving.aborted) {
+    history.replaceState(null, "", linkTo("sagas", selection));
+  }
+}
+
 /** Returns the buttons that repair all listed sagas. Without a selected step, a skip would hit different steps. */
-function actionsForAll({ name, status, step }, page, group) {
+function actionsForAll(selection, page, group, leaving) {
+  const { name, status, step } = selection;
   const isPossible = ability => page.items.some(saga => saga[ability]) || Boolean(page.next);
   const mayCancel = status !== "Undoing" && isPossible("mayCancel");
   const mayAbort = status === "Stuck" && step && isPossible("mayAbort");
@@ -167,6 +182,7 @@ function actionsForAll({ name, status, step }, page, group) {
       return;
     }
 
+    returnToFirstPage(selection, leaving);
     let queued = 0;
     try {
       for (let first = 0; first < ids.length; first += idsPerRequest) {

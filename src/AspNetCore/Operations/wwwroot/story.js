@@ -1,37 +1,21 @@
-import { get } from "./api.js";
 import { h, render } from "./dom.js";
 import { showEvent } from "./drawer.js";
-import {
-  badgeOf, fieldOf, haveSameGroup, isDeadLetterOf, payloadOf, readEvents, sourcesOf, streamFailuresOf, typeOf,
-} from "./event.js";
+import { badgeOf, fieldOf, haveSameGroup, isDeadLetterOf, payloadOf, typeOf } from "./event.js";
 import { count, preciseTime, time } from "./format.js";
 import { blocksOf } from "./migrations.js";
 import { linkTo, reopen } from "./navigation.js";
-import { findSagas, sagaLink } from "./sagas.js";
+import { sagaLink } from "./sagas.js";
+import { entryKeyOf, StorySearch } from "./story-search.js";
 import { badge, button, errorBanner, facts, table } from "./widgets.js";
-
-// Nothing in Redis indexes events by id, so the search stops after this time, and the operator can continue it.
-const searchMilliseconds = 5_000;
-const maxRows = 500;
-const parallelRequests = 4;
-// In the order in which an event passes through them, so that the search misses none in between.
-const states = ["scheduled", "waiting", "pending", "done", "stored", "dead"];
 
 const isDead = row => row.state === "dead";
 const isRequeued = row => fieldOf(row, "only_for_group") !== undefined;
-const entryKeyOf = row => JSON.stringify([isDead(row), row.stream, row.id]);
 const compareTexts = (a, b) => (a ?? "").localeCompare(b ?? "");
 
 /** Shows everything about one id: its records, and its events, failures and timers in the order of time. */
 export function story(root, { id = "" }, leaving) {
-  const rows = new Map();
-  let failures;
+  const search = new StorySearch(id, draw, leaving);
   let overview;
-  let records;
-  let sagas;
-  let sources;
-  let examined = 0;
-  let isRunning = false;
   return refresh;
 
   function refresh(latest) {
@@ -40,74 +24,9 @@ export function story(root, { id = "" }, leaving) {
       render(root, h("h1", "The story of an id"), h("p.card.empty", "Enter an id above, such as that of an order."));
       return;
     }
-    if (sources) {
-      draw();
-      return;
-    }
 
-    sources = states.flatMap(state => sourcesOf(overview, state));
-    failures = new Set(streamFailuresOf(overview));
-    search();
-  }
-
-  async function search() {
-    isRunning = true;
+    search.refresh(overview);
     draw();
-    records ??= await readRecords();
-    sagas ??= await findSagas(overview, id, failures, leaving);
-    const deadline = Date.now() + searchMilliseconds;
-    const rowLimit = rows.size + maxRows;
-    const readers = Array.from({ length: parallelRequests }, () => readUntil(deadline, rowLimit));
-    await Promise.all(readers);
-    isRunning = false;
-    draw();
-  }
-
-  async function readRecords() {
-    try {
-      const { items } = await get("records", { id }, leaving);
-      return items;
-    } catch (error) {
-      failures.add(`The records cannot be read: ${error.message}`);
-      return [];
-    }
-  }
-
-  async function readUntil(deadline, rowLimit) {
-    while (sources.length > 0 && Date.now() < deadline && rows.size < rowLimit && !leaving.aborted) {
-      await read(sources.shift());
-      draw();
-    }
-  }
-
-  async function read(source) {
-    try {
-      const page = await readEvents(source, { id, partitionKey: partitionKeyIn(source.stream) }, leaving);
-      for (const row of page.rows) {
-        // An entry that changes its state during the search is found twice. The later state replaces the earlier one.
-        rows.set(`${entryKeyOf(row)} ${row.group}`, row);
-      }
-
-      examined += page.examined;
-      if (page.next) {
-        // The sources take turns, so that a long stream does not use all the time.
-        sources.push({ ...source, cursor: page.next });
-      }
-    } catch (error) {
-      failures.add(`The stream ${source.stream} cannot be read: ${error.message}`);
-    }
-  }
-
-  /** If a stream is partitioned like the record with this id, only one partition has to be searched. */
-  function partitionKeyIn(name) {
-    const streams = overview.instances.flatMap(instance => instance.streams);
-    const partitions = streams.find(stream => stream.name === name)?.partitions;
-    if (!partitions) {
-      return null;
-    }
-
-    const isShared = records.some(record => JSON.stringify(record.partitions) === JSON.stringify(partitions));
-    return isShared ? id : null;
   }
 
   function draw() {
@@ -115,13 +34,14 @@ export function story(root, { id = "" }, leaving) {
       return;
     }
 
-    const hasNoRecords = records?.length === 0 && failures.size === 0;
+    const { records, sagas, failures } = search;
+    const hasNoRecords = records?.length === 0 && failures.length === 0;
     const noRecords = hasNoRecords && h("p.muted", "The page can show no record with this id.");
     const textSearch = h("a", { href: linkTo("events", { search: id }) }, "Search all events for this text");
     render(root,
       h("h1", `The story of ${id}`),
-      h("div", [...failures].map(errorBanner), blocksOf(overview, id)),
-      h("div", sagas?.map(sagaLink)),
+      h("div", failures.map(errorBanner), blocksOf(overview, id)),
+      h("div", sagas.map(sagaLink)),
       h("div", records?.map(recordOf), noRecords),
       h("h2", "Events and timers"),
       h("div.toolbar", status(), textSearch),
@@ -130,27 +50,27 @@ export function story(root, { id = "" }, leaving) {
   }
 
   function status() {
+    const { isRunning, examined } = search;
     const label = text => h("span", { role: "status", "aria-busy": String(isRunning) }, text);
     const progress = `Searched ${count(examined, "event")}`;
     if (isRunning) {
       return h("div.status", label(`${progress}…`), h("progress", { "aria-label": "Progress" }));
     }
 
-    if (sources.length > 0) {
+    if (search.hasMore) {
       const text = `${progress}. The search is not complete, so events may be missing.`;
-      return h("div.status", label(text), button("Continue search", search));
+      return h("div.status", label(text), button("Continue search", () => search.run()));
     }
 
-    const outcome = failures.size > 0 ? "not complete" : "complete";
+    const outcome = search.isComplete ? "complete" : "not complete";
     return h("div.status", label(`${progress}. The search is ${outcome}.`), button("Refresh", reopen));
   }
 
   function timeline() {
     // An entry has a row for each of its groups.
-    const rowsByEntry = Map.groupBy(rows.values(), entryKeyOf);
+    const rowsByEntry = Map.groupBy(search.rows, entryKeyOf);
     const entries = [...rowsByEntry.values()].map(outcomes => ({ ...outcomes[0], outcomes }));
     const byGroup = (a, b) => compareTexts(a.group, b.group);
-    const hasEnded = !isRunning && sources.length === 0 && failures.size === 0;
     const emptyText = "No event has a field with this value. "
       + "Streams keep acknowledged events only for their retention period.";
     return table({
@@ -161,19 +81,19 @@ export function story(root, { id = "" }, leaving) {
         { title: "Event", cell: entry => describe(entry, deletesSaga(entry)) },
         { title: "Consumer groups", cell: entry => entry.outcomes.toSorted(byGroup).map(outcomeOf) },
       ],
-      emptyText: hasEnded && emptyText,
+      emptyText: search.isComplete && emptyText,
     });
   }
 
   function deletesSaga(row) {
     const type = overview.streams.find(stream => stream.name === row.stream)?.saga;
     const isOwnTimer = row.state === "scheduled" && row.id === `${type}:${id}`;
-    return isOwnTimer && sagas.some(({ name, saga }) => name === type && saga.hasEnded);
+    return isOwnTimer && search.sagas.some(({ name, saga }) => name === type && saga.hasEnded);
   }
 
   function outcomeOf(row) {
     // The group has acknowledged the entry of a dead letter too, so the entry alone would look handled.
-    const isGivenUp = row.state === "done" && [...rows.values()].some(other => replaces(other, row));
+    const isGivenUp = row.state === "done" && search.rows.some(other => replaces(other, row));
     const nameWithoutGroup = row.state === "scheduled" ? "Timer" : "No group";
     const show = () => showEvent(row, overview, reopen);
     const error = row.state === "done" ? `An earlier attempt failed: ${row.error}` : row.error;
