@@ -35,6 +35,7 @@ public sealed class PagingTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
+    [Trait("Speed", "Long")]
     public async Task Each_state_lists_each_event_of_all_partitions_once()
     {
         await using var host = await StartWithTenantsAsync();

@@ -43,10 +43,12 @@ internal sealed record DeadLetterRequest(string Stream, string Id) : IStreamRequ
 /// <param name="Stream">The stream of the dead letter.</param>
 /// <param name="Id">The id of the dead letter.</param>
 /// <param name="Changes">New values for fields of the event.</param>
+/// <param name="EvenIfCompensated">true to confirm that a compensated event may be handled again.</param>
 internal sealed record RequeueRequest(
     string Stream,
     string Id,
-    Dictionary<string, string?>? Changes = null) : IStreamRequest;
+    Dictionary<string, string?>? Changes = null,
+    bool EvenIfCompensated = false) : IStreamRequest;
 
 /// <param name="Stream">The stream of the dead letters.</param>
 /// <param name="Group">The consumer group; null for all groups.</param>
@@ -55,12 +57,14 @@ internal sealed record RequeueRequest(
 /// <param name="Until">
 /// The id of the newest dead letter in each partition when the operator counted them. Later ones are not selected.
 /// </param>
+/// <param name="EvenIfCompensated">true to confirm that a requeue includes compensated events. A deletion always includes them.</param>
 internal sealed record DeadLetterBatchRequest(
     string Stream,
     string? Group = null,
     string? Search = null,
     string? Cursor = null,
-    string[]? Until = null) : IStreamRequest;
+    string[]? Until = null,
+    bool EvenIfCompensated = false) : IStreamRequest;
 
 /// <summary>The response to an action: the number of items that it changed.</summary>
 internal sealed record ChangeCount(long Count);

@@ -118,13 +118,21 @@ internal static class PageActions
     public static async Task<object> RequeueDeadLetterAsync(PageScope scope, RequeueRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
+        var isConfirmed = request.EvenIfCompensated;
+        var letter = await scope.DeadLetters.FindAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
+        if (letter is { IsCompensated: true } && !isConfirmed)
+        {
+            throw PageProblem.Conflict(
+                $"The give-up handler of the group '{letter.Group}' has run, so the event may be compensated. "
+                + "Delete the dead letter. To handle the event anyway, send 'evenIfCompensated': true.");
+        }
+
         if (request.Changes is not { } changes)
         {
-            var unchanged = await scope.DeadLetters.RequeueAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
+            var unchanged = await scope.DeadLetters.RequeueAsync(stream, request.Id, isConfirmed, scope.Aborted).ConfigureAwait(false);
             return RequireDeadLetter(unchanged is not null, stream, request.Id);
         }
 
-        var letter = await scope.DeadLetters.FindAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
         foreach (var (name, newValue) in changes)
         {
             var oldValue = letter?.Fields.GetValueOrDefault(name);
@@ -135,7 +143,7 @@ internal static class PageActions
             }
         }
 
-        var requeued = await scope.DeadLetters.RequeueAsync(stream, request.Id, changes, scope.Aborted).ConfigureAwait(false);
+        var requeued = await scope.DeadLetters.RequeueAsync(stream, request.Id, changes, isConfirmed, scope.Aborted).ConfigureAwait(false);
         return RequireDeadLetter(requeued is not null, stream, request.Id);
     }
 
@@ -150,7 +158,7 @@ internal static class PageActions
     {
         var stream = scope.RequireStream(request.Stream);
         return await scope.DeadLetters
-            .RequeueAllAsync(stream, CreateFilter(scope, request), request.Cursor, MaxBatch, scope.Aborted)
+            .RequeueAllAsync(stream, CreateFilter(scope, request), request.EvenIfCompensated, request.Cursor, MaxBatch, scope.Aborted)
             .ConfigureAwait(false);
     }
 

@@ -77,6 +77,7 @@ internal static class PageQueries
 
     /// <summary>
     /// Returns the number of a stream's dead letters that match a group and a search, and the <c>until</c> that limits an action to these.
+    /// With <c>compensated=true</c>, counts only the compensated ones.
     /// </summary>
     public static async Task<object> GetDeadLettersAsync(PageScope scope)
     {
@@ -86,7 +87,8 @@ internal static class PageQueries
         // or deleted, although it is not in the count that the operator confirms.
         var until = await scope.DeadLetters.NewestAsync(stream, scope.Aborted).ConfigureAwait(false);
         var request = new DeadLetterBatchRequest(stream, scope.Query["group"], scope.Query["search"], Until: until);
-        if (request is { Group: null, Search: null })
+        var countsCompensated = scope.Query["compensated"] == "true";
+        if (request is { Group: null, Search: null } && !countsCompensated)
         {
             var sizes = await scope.Browser.CountAsync(stream, scope.Aborted).ConfigureAwait(false);
             return new { Count = sizes.Dead, until };
@@ -97,7 +99,7 @@ internal static class PageQueries
             scope.LogRead();
         }
 
-        var filter = PageActions.CreateFilter(scope, request);
+        var filter = PageActions.CreateFilter(scope, request) with { IsCompensated = countsCompensated ? true : null };
         var counted = await scope.DeadLetters.CountAsync(stream, filter, cursor: null, scope.Aborted).ConfigureAwait(false);
         return new { counted.Count, HasMore = counted.Next is not null, until };
     }
@@ -255,6 +257,7 @@ internal static class PageQueries
             shown.StackTrace,
             shown.TraceId,
             shown.IsPartial,
+            IsCompensated = stored.Fields.ContainsKey(StreamFields.Compensated),
             Cursor = cursor,
             Error = Shorten(shown.Error),
             Fields = fields,

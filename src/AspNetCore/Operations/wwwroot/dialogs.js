@@ -18,11 +18,17 @@ export function closeDialogs() {
 
 /** Asks for confirmation. The safe answer has the focus. */
 export async function confirmed(question, consequence, verb, tone = "danger") {
+  const choice = await choose(question, h("p", consequence), [{ verb, tone }]);
+  return choice !== undefined;
+}
+
+/** Returns the chosen one of several actions, each with a verb and a tone; undefined if the user goes back. */
+export async function choose(question, explanation, choices) {
   const no = button("Go back", () => dialog.close());
-  const yes = button(verb, () => dialog.close("yes"), { tone });
-  const dialog = openDialog("question", question, h("p", consequence), h("div.actions", no, yes));
+  const others = choices.map(({ verb, tone }) => button(verb, () => dialog.close(verb), { tone }));
+  const dialog = openDialog("question", question, explanation, h("div.actions", no, others));
   const answer = await answerOf(dialog);
-  return answer === "yes";
+  return choices.find(choice => choice.verb === answer);
 }
 
 /** Asks for a key or token. Returns an empty text if the user closes the dialog. */

@@ -1,4 +1,5 @@
 import { act, get, post } from "./api.js";
+import { compensationRisk } from "./dead-letters.js";
 import { confirmed, openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { badgeOf, fieldOf, payloadFieldsOf, readEvents, typeOf } from "./event.js";
@@ -112,10 +113,14 @@ function summaryOf(row, traceUrl) {
   ]);
 }
 
-function adviceFor({ state, group, consumer }, { stop, saga, hasSagaEnded }) {
+function adviceFor({ state, group, consumer, isCompensated }, { stop, saga, hasSagaEnded }) {
   if (state === "done") {
     return "The event was handled, skipped or deleted, or it became a dead letter. Redis does not record which. "
       + "If an effect is missing, read the log of the group's service.";
+  }
+  if (state === "dead" && isCompensated) {
+    return `The group ${group} has given up, and its give-up handler has run. `
+      + "Check that the compensation is complete, and then delete the dead letter.";
   }
   if (stop) {
     return stop;
@@ -170,20 +175,34 @@ async function retry({ stream, group, id }, finish) {
 
 function deadLetterActions(row, finish) {
   const letter = { stream: row.stream, id: row.id };
+  // Only a confirmed requeue sends this request.
+  const request = { ...letter, evenIfCompensated: row.isCompensated };
   const requeued = `The event was requeued for the group ${row.group} of ${row.stream}.`;
   return [
-    button("Requeue", requeue, { tone: "primary" }),
-    button("Edit and requeue", () => edit(row, requeueWith, finish)),
+    button("Requeue", requeue, { tone: row.isCompensated ? "plain" : "primary" }),
+    button("Edit and requeue", editAndRequeue),
     button("Delete", deleteLetter, { tone: "danger" }),
   ];
 
+  async function mayRequeue(verb) {
+    return !row.isCompensated || await confirmed("Requeue this compensated event?", compensationRisk, verb);
+  }
+
   async function requeue() {
-    const hasMoved = await act("dead-letters/requeue", letter, requeued);
-    finish({ hasMoved });
+    if (await mayRequeue("Requeue anyway")) {
+      const hasMoved = await act("dead-letters/requeue", request, requeued);
+      finish({ hasMoved });
+    }
+  }
+
+  async function editAndRequeue() {
+    if (await mayRequeue("Edit it anyway")) {
+      edit(row, requeueWith, finish);
+    }
   }
 
   async function requeueWith(changes) {
-    await post("dead-letters/requeue", { ...letter, changes });
+    await post("dead-letters/requeue", { ...request, changes });
     notify(requeued);
   }
 

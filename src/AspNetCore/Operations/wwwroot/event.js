@@ -30,7 +30,8 @@ export function badgeOf(row) {
   }
 
   const { tone, text } = badges[row.state];
-  return badge(tone, text);
+  const isCompensated = row.state === "dead" && row.isCompensated;
+  return [badge(tone, text), isCompensated && [" ", badge("warn", "Compensated")]];
 }
 
 export function payloadOf(row) {

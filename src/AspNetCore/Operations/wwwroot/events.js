@@ -113,17 +113,19 @@ export function events(root, parameters, leaving) {
   }
 
   async function confirmAndChangeAll(action) {
-    const targets = await confirmDeadLetters(action, overview, parameters);
-    if (targets) {
-      await changeAll(action, targets);
+    const confirmation = await confirmDeadLetters(action, overview, parameters);
+    if (confirmation) {
+      await changeAll(action, confirmation);
     }
   }
 
-  async function changeAll({ path, outcome }, targets) {
+  async function changeAll({ path, outcome }, { targets, evenIfCompensated }) {
     let changed = 0;
+    let skipped = 0;
     await run(sendBatches, `${outcome} 0 so far`);
     const result = changed > 0 || failure === null ? `${outcome} ${count(changed, "dead letter")}.` : "";
-    notify(`${result} ${failure ?? ""}`.trim(), { isError: failure !== null });
+    const remark = skipped > 0 && `Skipped ${count(skipped, "compensated dead letter")}.`;
+    notify([result, remark, failure].filter(Boolean).join(" "), { isError: failure !== null });
     if (!leaving.aborted) {
       reopen();
     }
@@ -133,8 +135,9 @@ export function events(root, parameters, leaving) {
         let cursor;
         // Cancelling waits for the current request. Otherwise, the dead letters that it changes would not be counted.
         while (cursor !== null && !signal.aborted) {
-          const batch = await post(path, { stream, until, group, search, cursor });
+          const batch = await post(path, { stream, until, group, search, cursor, evenIfCompensated });
           changed += batch.count;
+          skipped += batch.skipped;
           cursor = batch.next;
           work.text = `${outcome} ${number(changed)} so far`;
           draw();
