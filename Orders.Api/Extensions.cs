@@ -55,6 +55,8 @@ internal static class Extensions
             .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
             .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
 
+        redis.Partition(partitions.Products).Event<SalesChange>(change => change.Id, options => options.Stream = SalesChange.Stream);
+
         // This event is rare. With this option, its stream is set up at the start, and not during the outage of a shard.
         redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
 

@@ -1,21 +1,11 @@
 using System.ComponentModel.DataAnnotations;
-using System.Diagnostics;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Orders.Placing;
 using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
-using OpenTelemetry;
 
 namespace AspireRedis.Orders.Demo;
-
-/// <summary>The result for one buyer: either an order with its status, or the reason why it was refused.</summary>
-internal sealed record Purchase(
-    string? OrderId,
-    decimal? Total,
-    string? Refusal = null,
-    bool IsOutOfStock = false,
-    OrderStatus? Status = null);
 
 /// <summary>
 /// Simulates buyers who want one product at the same moment. The page cannot do this itself, because a browser opens at
@@ -31,7 +21,9 @@ internal sealed class FlashSale(
     ShopPartitions partitions)
 {
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_paymentTimeout = TimeSpan.FromSeconds(15);
+
+    // Long enough for a failover, and shorter than the timeout of the request.
+    private static readonly TimeSpan s_maxDuration = TimeSpan.FromSeconds(45);
 
     public static RouteHandlerBuilder Map(IEndpointRouteBuilder routes)
     {
@@ -50,7 +42,7 @@ internal sealed class FlashSale(
         return sale.RunAsync(sku, buyers, cancellationToken);
     }
 
-    private async Task<Results<Ok<Purchase[]>, ProblemHttpResult>> RunAsync(string sku, int buyers, CancellationToken cancellationToken)
+    private async Task<Results<Ok<Purchase[]>, ProblemHttpResult>> RunAsync(string sku, int count, CancellationToken cancellationToken)
     {
         if (await inventory.FindRefusalAsync(sku, cancellationToken) is { } refusal)
         {
@@ -58,59 +50,51 @@ internal sealed class FlashSale(
         }
         await inventory.RestockAsync(sku, cancellationToken);
 
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        ending.CancelAfter(s_maxDuration);
+
         // An order holds the lock too briefly for a visible queue, so the buyers arrive while a stocktake holds it.
-        var stocktake = inventory.TakeStockAsync(sku, cancellationToken);
+        var stocktake = TakeStockAsync(sku, ending.Token);
         while (!stocktake.IsCompleted && !await IsLockedAsync(sku, cancellationToken))
         {
             await Task.Delay(s_pollInterval, cancellationToken);
         }
-        var purchases = await Task.WhenAll(Enumerable.Range(1, buyers).Select(number => BuyAsync(sku, $"buyer-{number}")));
-        await stocktake;
-        return TypedResults.Ok(await Task.WhenAll(purchases.Select(purchase => AwaitPaymentAsync(purchase, cancellationToken))));
+
+        var buyers = Enumerable.Range(0, count).Select(_ => new SimulatedBuyer(limiter, placement, orders, store)).ToList();
+        var purchases = buyers.Select((buyer, index) => buyer.BuyAsync(sku, $"buyer-{index + 1}", ending.Token));
+        try
+        {
+            await Task.WhenAll([stocktake, .. purchases]).WaitAsync(ending.Token);
+        }
+        catch (OperationCanceledException) when (ending.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+        {
+            // The outage has lasted too long. The response still has each result that is known.
+        }
+        return TypedResults.Ok(buyers.Select(buyer => buyer.Result).ToArray());
     }
 
-    /// <summary>Waits for the first answer of the payment gateway, because a buyer whose payment is declined gets nothing.</summary>
-    private async Task<Purchase> AwaitPaymentAsync(Purchase purchase, CancellationToken cancellationToken)
+    private async Task TakeStockAsync(string sku, CancellationToken cancellationToken)
     {
-        // These reads would add many spans to the trace of the sale.
-        using var suppressed = SuppressInstrumentationScope.Begin();
-        var start = Stopwatch.GetTimestamp();
-        while (purchase.Status == OrderStatus.Placed && Stopwatch.GetElapsedTime(start) < s_paymentTimeout)
+        try
         {
-            await Task.Delay(s_pollInterval, cancellationToken);
-            var order = await orders.FindAsync(purchase.OrderId!, cancellationToken);
-            purchase = purchase with { Status = order?.Status };
+            await inventory.TakeStockAsync(sku, cancellationToken);
         }
-        return purchase;
+        catch (Exception e) when (SimulatedBuyer.IsOutage(e))
+        {
+            // The buyers do not need the stocktake.
+        }
     }
 
     private async Task<bool> IsLockedAsync(string sku, CancellationToken cancellationToken)
     {
-        var status = await leases.DescribeAsync(partitions.StockLockOf(sku), cancellationToken);
-        return status.Holder is not null;
-    }
-
-    private async Task<Purchase> BuyAsync(string sku, string buyer)
-    {
-        // Each order gets its own trace.
-        Activity.Current = null;
-        using var span = Tracing.Source.StartActivity("order in a flash sale");
-        var request = new PlaceOrderRequest(buyer, $"{buyer}@example.org", [new(sku, Quantity: 1)]);
-        var order = new NewOrder(Guid.NewGuid().ToString("N"), request, Holder: buyer);
-
-        var response = OrderLimiter.Refusal;
-        await limiter.TryRunAsync([sku], PlaceAsync, CancellationToken.None);
-        if (response is Created<PlacedOrder> { Value: { } placed })
+        try
         {
-            return new Purchase(placed.OrderId, placed.Total, Status: placed.Status);
+            var status = await leases.DescribeAsync(partitions.StockLockOf(sku), cancellationToken);
+            return status.Holder is not null;
         }
-        var refusal = ((ProblemHttpResult)response).ProblemDetails;
-        return new Purchase(OrderId: null, Total: null, refusal.Detail, refusal.Type == ProblemTypes.OutOfStock);
-
-        async Task<bool> PlaceAsync()
+        catch (Exception e) when (SimulatedBuyer.IsOutage(e))
         {
-            response = await placement.PlaceAsync(order, change => store.TransactAsync(change));
-            return response is Created<PlacedOrder>;
+            return false;
         }
     }
 }

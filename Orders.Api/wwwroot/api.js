@@ -9,6 +9,8 @@ class Problem extends Error {
     this.status = status;
     this.type = body.type ?? "";
     this.activeRegion = body.activeRegion ?? null;
+    /** The current prices by SKU, if the order has expected other ones; otherwise, null. */
+    this.prices = body.prices ?? null;
     /** The time in seconds after which to retry, or null if the response does not contain it. */
     this.retryAfter = retryAfter;
   }

@@ -1,6 +1,6 @@
 import { announce } from "./announce.js";
 import { placeOrder, randomHex } from "./api.js";
-import { forgetRequest, needsClick, rememberedRequests, rememberRequest } from "./memory.js";
+import { needsClick, rememberAnswer, rememberedAnswer, rememberedRequests, rememberRequest } from "./memory.js";
 
 const waitReasons = { 0: "No answer", 409: "Still being placed", 429: "Too many orders at the moment" };
 const unconfirmedText = "We cannot confirm your order yet. Please try again; you will not get it twice.";
@@ -21,7 +21,10 @@ export class Checkout {
     this.#customer = customer;
     this.#orders = orders;
     this.#onChange = onChange;
-    addEventListener("storage", () => this.#offerRetries());
+    addEventListener("storage", () => {
+      this.#adoptAnswers();
+      this.#offerRetries();
+    });
   }
 
   /**
@@ -80,6 +83,27 @@ export class Checkout {
     }
   }
 
+  /** Removes an outdated price from the answer to a refused order. */
+  notePrice(sku, price) {
+    const state = this.stateOf(sku);
+    if (state.answer?.price !== undefined && state.answer.price !== price) {
+      state.answer = { text: "Nothing was ordered, because the price has changed.", kind: "warn" };
+    }
+  }
+
+  /** Shows the answers that other windows have got for the unconfirmed orders of this one. */
+  #adoptAnswers() {
+    for (const state of this.#states.values()) {
+      const answer = state.isUnconfirmed && rememberedAnswer(state.request);
+      if (answer) {
+        state.isUnconfirmed = false;
+        // A click that was meant for "Try again" must not buy a second item.
+        this.#rest(state);
+        this.#answer(state.request, answer);
+      }
+    }
+  }
+
   /** Shows the unconfirmed orders of earlier visits and of other windows, so that no click replaces their keys. */
   #offerRetries() {
     for (const request of rememberedRequests().filter(needsClick)) {
@@ -99,8 +123,7 @@ export class Checkout {
     try {
       const { orderId, total } = await placeOrder(request, (problem, seconds) => this.#wait(request, problem, seconds));
       this.#orders.add({ orderId, total, what: request.name }, reason => this.#showUnpaid(request, reason));
-      forgetRequest(request);
-      this.#answer(request, { text: "Order placed. Follow it below.", kind: "good" });
+      this.#settle(request, { text: "Order placed. Follow it below.", kind: "good" });
     } catch (problem) {
       this.#showProblem(request, problem);
     }
@@ -112,16 +135,18 @@ export class Checkout {
 
   #showProblem(request, problem) {
     if (problem.isRefusal) {
-      forgetRequest(request);
-      const { isOutOfStock } = problem;
-      const text = isOutOfStock ? "Somebody else was faster: sold out." : problem.message;
-      this.#answer(request, { text, kind: problem.status === 409 ? "warn" : "bad", isOutOfStock });
+      this.#settle(request, explainRefusal(problem, request.sku));
       return;
     }
 
     rememberRequest(request, { isUnderWay: false });
     Object.assign(this.stateOf(request.sku), { request, isUnconfirmed: true });
     this.#answer(request, { text: explainUnconfirmed(problem), kind: "warn" });
+  }
+
+  #settle(request, answer) {
+    rememberAnswer(request, answer);
+    this.#answer(request, answer);
   }
 
   #rest(state) {
@@ -162,6 +187,17 @@ export class Checkout {
     announce(sku, `${name}: ${answer.text}`);
     this.#onChange();
   }
+}
+
+function explainRefusal({ isOutOfStock, prices, status, message }, sku) {
+  if (isOutOfStock) {
+    return { text: "Somebody else was faster: sold out.", kind: "warn", isOutOfStock };
+  }
+  if (prices) {
+    return { text: `Nothing was ordered. ${message}`, kind: "warn", price: prices[sku] };
+  }
+
+  return { text: message, kind: status === 409 ? "warn" : "bad" };
 }
 
 function explainUnconfirmed(problem) {

@@ -6,6 +6,7 @@ export const maxOrders = 12;
 const customerKey = "shop-customer";
 const ordersKey = "shop-orders";
 const requestsKey = "shop-requests";
+const answersKey = "shop-answers";
 const saleKey = "shop-sale";
 // Repeating a request can place its order. After this time, nobody would expect that without a click.
 const maxResumeMilliseconds = 60 * 60_000;
@@ -53,8 +54,16 @@ export function rememberRequest(request, { isUnderWay }) {
   write(requestsKey, JSON.stringify([...others, { ...request, isUnderWay, at: Date.now() }]));
 }
 
-export function forgetRequest({ key }) {
+/** Replaces a request by its final answer, which the other windows then show too. */
+export function rememberAnswer({ key }, answer) {
+  const answers = [{ key, answer }, ...readList(answersKey)];
+  write(answersKey, JSON.stringify(answers.slice(0, maxOrders)));
   write(requestsKey, JSON.stringify(rememberedRequests().filter(request => request.key !== key)));
+}
+
+/** Returns the final answer that any window has got for a request, or undefined. */
+export function rememberedAnswer({ key }) {
+  return readList(answersKey).find(answered => answered?.key === key)?.answer;
 }
 
 /** Returns the SKU that was last chosen for a sale, or null. */

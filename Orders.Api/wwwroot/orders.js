@@ -33,6 +33,10 @@ export class Orders {
   #timer = null;
   #pause = minPauseMilliseconds;
 
+  constructor() {
+    addEventListener("storage", () => this.#showOrdersOfOtherWindows());
+  }
+
   /** Adds a new order. `by` names a simulated buyer. onUnpaid gets the reason if the order ends without a payment. */
   add({ orderId, total, what, by }, onUnpaid) {
     const card = this.#show({ orderId, total, what, by, status: "placed" });
@@ -56,8 +60,18 @@ export class Orders {
     clearTimeout(this.#timer);
   }
 
+  #showOrdersOfOtherWindows() {
+    if (this.#isOpen && rememberedOrders().some(order => !this.#find(order))) {
+      this.open();
+    }
+  }
+
+  #find({ orderId }) {
+    return this.#cards.find(card => card.order.orderId === orderId);
+  }
+
   #show(order) {
-    const known = this.#cards.find(card => card.order.orderId === order.orderId);
+    const known = this.#find(order);
     if (known) {
       return known;
     }

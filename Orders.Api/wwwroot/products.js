@@ -108,6 +108,9 @@ export class Products {
     if (latest.available > product.available) {
       this.#checkout.noteRestock(product.sku);
     }
+    if (latest.price !== product.price) {
+      this.#checkout.notePrice(product.sku, latest.price);
+    }
     if (latest.available !== product.available) {
       product.hasChanged = true;
       if (latest.available === 0) {
@@ -122,13 +125,14 @@ export class Products {
 
   async #showMore() {
     this.#shown += pageSize;
-    if (this.#products.size < this.#shown && this.#next !== null) {
-      try {
+    try {
+      // The stream may already have sent the products of the next pages.
+      while (this.#products.size < this.#shown && this.#next !== null) {
         await this.#readPage(`/products?limit=${pageSize}&cursor=${encodeURIComponent(this.#next)}`);
-      } catch (problem) {
-        this.#shown -= pageSize;
-        announce("products", `More products cannot be loaded: ${problem.message}`);
       }
+    } catch (problem) {
+      this.#shown -= pageSize;
+      announce("products", `More products cannot be loaded: ${problem.message}`);
     }
     this.#draw();
   }

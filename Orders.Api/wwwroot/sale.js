@@ -4,6 +4,8 @@ import { asCount, asDuration } from "./format.js";
 import { rememberedSale, rememberSale } from "./memory.js";
 import { maxSimulatedOrders } from "./orders.js";
 
+// The service waits up to 45 seconds for a failover, and then answers with what it knows.
+const saleMilliseconds = 60_000;
 const outcomes = {
   waits: { name: "waits", symbol: "…", text: "waits for the lock" },
   got: { name: "got", symbol: "✓", text: "got one" },
@@ -78,8 +80,8 @@ export class Sale {
       const { onHand } = await request(`/products/${encodeURIComponent(product.sku)}/stocktake`, { method: "POST" });
       render(result, `${product.name}: ${asCount(onHand)} counted.`);
     } catch (problem) {
-      const outcome = problem.isRefusal ? `${product.name} was not counted` : `The count of ${product.name} is unknown`;
-      render(result, `${outcome}: ${problem.message}`);
+      const outcome = problem.isRefusal ? "was not counted" : "may not have been counted";
+      render(result, `${product.name} ${outcome}: ${problem.message}`);
     }
 
     this.#isCounting = false;
@@ -103,7 +105,7 @@ export class Sale {
     const path = `/products/${encodeURIComponent(sku)}/flash-sale?buyers=${count}`;
     const began = performance.now();
     try {
-      const purchases = await request(path, { method: "POST" });
+      const purchases = await request(path, { method: "POST", signal: AbortSignal.timeout(saleMilliseconds) });
       render(byId("sale-result"), `${summarize(purchases, name)} It took ${asDuration(performance.now() - began)}.`);
       render(byId("sale-buyers-list"), purchases.map(outcomeOf).map(buyerOf));
       this.#showOrders(purchases, name);
@@ -133,11 +135,14 @@ function showProblem(problem, productName, buyers) {
   }
 
   const advice = `Some buyers may have got ${productName}: watch its stock.`;
-  render(byId("sale-result"), `The outcome of the sale is unknown. ${problem.message} ${advice}`);
+  render(byId("sale-result"), `The sale has no result. ${problem.message} ${advice}`);
   render(byId("sale-buyers-list"), Array(buyers).fill(outcomes.unknown).map(buyerOf));
 }
 
-function outcomeOf({ orderId, status, isOutOfStock, refusal }) {
+function outcomeOf({ orderId, status, isOutOfStock, isUnknown, refusal }) {
+  if (isUnknown) {
+    return outcomes.unknown;
+  }
   if (status === "confirmed") {
     return outcomes.got;
   }
@@ -150,11 +155,12 @@ function outcomeOf({ orderId, status, isOutOfStock, refusal }) {
 
 function summarize(purchases, productName) {
   const byName = Object.groupBy(purchases.map(outcomeOf), outcome => outcome.name);
-  const { got = [], late = [], declined = [], waits = [], failed = [] } = byName;
+  const { got = [], late = [], declined = [], waits = [], failed = [], unknown = [] } = byName;
   const sentences = [
     `${got.length} of ${purchases.length} buyers got ${productName}, ${late.length} came too late.`,
     declined.length > 0 && `${declined.length} could not pay.`,
     waits.length > 0 && `${waits.length} had not paid yet.`,
+    unknown.length > 0 && `${unknown.length} had no answer, and may have got one.`,
     failed.length > 0 && `${failed.length} had an error: ${failed.at(-1).text}`,
   ];
   return sentences.filter(Boolean).join(" ");

@@ -76,7 +76,7 @@ public sealed class ShopOutcomeTests(ShopVisitorTests.Services services, Chromiu
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Offline_order_waits_for_a_click_in_each_window_and_after_a_reload()
+    public async Task Offline_order_waits_for_a_click_and_all_windows_then_show_its_outcome()
     {
         await Inventory.PutProductAsync("lamp", stock: 5, name: "Lamp");
         await using var browser = await NewBrowserAsync();
@@ -99,10 +99,69 @@ public sealed class ShopOutcomeTests(ShopVisitorTests.Services services, Chromiu
 
         await BuyAsync(page, "lamp");
         await Expect(Answer(page, "lamp")).ToHaveTextAsync(Placed);
-        await BuyAsync(other, "lamp");
         await Expect(Answer(other, "lamp")).ToHaveTextAsync(Placed);
+        await Expect(Button(other, "lamp")).ToHaveTextAsync("Buy one");
+        var orderId = await page.Locator("#order-list > [data-status=mailed]").GetAttributeAsync("data-key");
+        await Expect(other.Locator("#order-list > [data-status=mailed]")).ToHaveAttributeAsync("data-key", orderId!);
         Assert.Single(_keys.Distinct());
         Assert.Equal(4, await AvailableAsync("lamp"));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Retry_at_an_outdated_price_says_in_all_windows_that_nothing_was_ordered()
+    {
+        await Inventory.PutProductAsync("shelf-2", stock: 5, price: 10, name: "Shelf");
+        await using var browser = await NewBrowserAsync();
+        IPage[] windows = [await OpenAsync(browser), await OpenAsync(browser)];
+        var failure = new RouteFulfillOptions { Status = 500, Body = "{}" };
+        await windows[0].RouteAsync("**/orders", route => route.FulfillAsync(failure));
+        await BuyAsync(windows[0], "shelf-2");
+        await AllAnswerAsync(Unconfirmed);
+        await windows[0].UnrouteAllAsync();
+        await Inventory.PutProductAsync("shelf-2", stock: 5, price: 12, name: "Shelf");
+
+        await BuyAsync(windows[0], "shelf-2");
+
+        await AllAnswerAsync("Nothing was ordered. The price of 'shelf-2' is now 12.00.");
+        await Inventory.PutProductAsync("shelf-2", stock: 5, price: 14, name: "Shelf");
+        await AllAnswerAsync("Nothing was ordered, because the price has changed.");
+        Assert.Equal(5, await AvailableAsync("shelf-2"));
+
+        Task AllAnswerAsync(string text) => Task.WhenAll(windows.Select(window => Expect(Answer(window, "shelf-2")).ToHaveTextAsync(text)));
+    }
+
+    [ProgramTheory(RequiredProgram.Chromium)]
+    [InlineData("sofa", true)]
+    [InlineData("couch", false)]
+    [Trait("Speed", "Long")]
+    public async Task Sale_shows_each_known_result_after_a_crash_of_Redis(string sku, bool returnsInTime)
+    {
+        await Inventory.PutProductAsync(sku, stock: 3, name: "Sofa");
+        await using var browser = await NewBrowserAsync();
+        var page = await OpenAsync(browser);
+        var result = page.Locator("#sale-result");
+        await SaleProduct(page).SelectOptionAsync(sku);
+        await page.Locator("#sale-start").ClickAsync();
+        await Expect(page.Locator("#leases tr", new() { HasText = sku })).ToContainTextAsync("token");
+
+        services.Servers.Server.Kill();
+        try
+        {
+            // A pause of 15 s outlasts each single attempt of a buyer.
+            await (returnsInTime ? Task.Delay(TimeSpan.FromSeconds(15)) : Expect(result).ToContainTextAsync("It took"));
+        }
+        finally
+        {
+            await services.Servers.Server.StartAsync();
+        }
+
+        var expected = returnsInTime
+            ? "3 of 50 buyers got Sofa, 47 came too late. It took"
+            : "0 of 50 buyers got Sofa, 0 came too late. 50 had no answer, and may have got one. It took";
+        await Expect(result).ToContainTextAsync("It took");
+        Assert.StartsWith(expected, await result.TextContentAsync(), StringComparison.Ordinal);
+        await Expect(page.Locator("#order-list > li")).ToHaveCountAsync(returnsInTime ? 3 : 0);
+        await Eventually.HoldsAsync(() => Inventory.PutProductAsync($"{sku}-2", stock: 1), "the shop works again");
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
@@ -150,9 +209,9 @@ public sealed class ShopOutcomeTests(ShopVisitorTests.Services services, Chromiu
         await page.Locator("#count").ClickAsync();
 
         await Expect(page.Locator("#sale-result")).ToHaveTextAsync(
-            "The outcome of the sale is unknown. The service does not answer. Some buyers may have got Bench: watch its stock.");
+            "The sale has no result. The service does not answer. Some buyers may have got Bench: watch its stock.");
         await Expect(page.Locator("#sale-buyers-list > [data-outcome=unknown]")).ToHaveCountAsync(50);
-        await Expect(page.Locator("#count-result")).ToHaveTextAsync("The count of Bench is unknown: The service does not answer.");
+        await Expect(page.Locator("#count-result")).ToHaveTextAsync("Bench may not have been counted: The service does not answer.");
         await SavePictureAsync(page, "unknown-sale");
 
         var refusal = new RouteFulfillOptions { Status = 401, Json = new { detail = "Sign in." } };

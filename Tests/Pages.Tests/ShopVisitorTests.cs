@@ -100,7 +100,7 @@ public sealed class ShopVisitorTests(ShopVisitorTests.Services services, Chromiu
             for (var orders = 1; orders <= 3; orders++)
             {
                 await Task.WhenAll(windows.Select(window => BuyAsync(window, "lamp")));
-                await Task.WhenAll(windows.Select(window => Expect(window.Locator("[data-status=confirmed]")).ToHaveCountAsync(orders)));
+                await Task.WhenAll(windows.Select(window => Expect(window.Locator("[data-status=confirmed]")).ToHaveCountAsync(3 * orders)));
             }
         }
         finally

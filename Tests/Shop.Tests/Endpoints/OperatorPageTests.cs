@@ -67,6 +67,20 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     }
 
     [Fact]
+    public async Task Shop_page_shows_the_same_groups_as_the_page_for_operators() => await Eventually.HoldsAsync(
+        async () =>
+        {
+            var streams = (await GetAsync("overview")).GetProperty("streams").EnumerateArray();
+            var expected = streams.SelectMany(GroupsIn).Order().ToList();
+            Assert.Contains("monthly-sales:changes product-sales@v1", expected);
+            Assert.Equal(expected, GroupsIn(await _shop.Orders.GetFromJsonAsync<JsonElement>("/system")).Order());
+
+            static IEnumerable<string> GroupsIn(JsonElement parent)
+                => parent.GetProperty("groups").EnumerateArray().Select(group => $"{group.GetProperty("stream")} {group.GetProperty("group")}");
+        },
+        "both pages show the same groups");
+
+    [Fact]
     public async Task Page_can_read_each_job_that_a_service_reports()
     {
         string?[] names = [];
