@@ -7,6 +7,7 @@ using AspireRedis.Contracts;
 namespace AspireRedis.AppHost;
 
 /// <summary>Acts as the shop's operator and as its customers, for the commands on the dashboard.</summary>
+/// <remarks>A method throws an <see cref="InvalidOperationException"/> unless all its steps have succeeded.</remarks>
 internal sealed class ShopClient(Shop shop, ShopKeys keys)
 {
     private const int MaxFloodRequests = 10_000;
@@ -51,7 +52,9 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         var url = $"{shop.UrlOf(ShopService.Orders)}/products/sofa/flash-sale?buyers=50";
         var purchases = await SendAsync(HttpMethod.Post, url, body: null, token);
         var winners = purchases!.AsArray().Count(purchase => (string?)purchase!["status"] == "confirmed");
-        return $"{winners} of 50 buyers got one of the 3 sofas.";
+        var summary = $"{winners} of 50 buyers got one of the 3 sofas.";
+        var failures = purchases.AsArray().Count(purchase => purchase!["orderId"] is null && (bool?)purchase["isOutOfStock"] != true);
+        return failures == 0 ? summary : throw new InvalidOperationException($"{summary} {failures} got an error or no answer.");
     }
 
     public async Task<string> RebuildSalesAsync(CancellationToken token)
@@ -60,7 +63,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         var before = await s_http.GetFromJsonAsync<Sales>(url, token);
         if (before!.UnitsSold == 0)
         {
-            return "No sofa has been sold yet. Start a sale first.";
+            throw new InvalidOperationException("No sofa has been sold yet. Start a sale first.");
         }
 
         using var request = await CreateRequestAsync(HttpMethod.Post, $"{shop.UrlOf(ShopService.Inventory)}/sales/rebuild", token);
@@ -79,7 +82,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
             }
             await Task.Delay(TimeSpan.FromSeconds(1), token);
         }
-        return "The rebuild is still running. The page for operators shows its progress.";
+        throw new InvalidOperationException("The rebuild has not ended in time. The page for operators shows its progress.");
     }
 
     public async Task<string> ExceedRateLimitAsync(CancellationToken token)
@@ -96,7 +99,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
                 return $"The rate limit let {sent} requests pass. The next one got 429, with Retry-After: {response.Headers.RetryAfter}.";
             }
         }
-        return $"The rate limit let all {MaxFloodRequests} requests pass.";
+        throw new InvalidOperationException($"The rate limit let all {MaxFloodRequests} requests pass.");
     }
 
     /// <summary>Orders five lamps a second.</summary>
@@ -105,9 +108,15 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         var buyers = 5 * seconds;
         await StoreAsync(s_lamp with { Stock = s_lamp.Stock + buyers }, token);
         var results = await Task.WhenAll(Enumerable.Range(0, buyers).Select(buyer => OrderLampAsync(buyer, token)));
-        var summary = $"{results.Count(isPlaced => isPlaced == true)} of {buyers} orders were placed.";
+        var placed = results.Count(isPlaced => isPlaced == true);
+        var summary = $"{placed} of {buyers} orders were placed.";
+        if (placed == buyers)
+        {
+            return summary;
+        }
+
         var unknown = results.Count(isPlaced => isPlaced is null);
-        return unknown == 0 ? summary : $"{summary} The outcome of {unknown} is unknown.";
+        throw new InvalidOperationException(unknown == 0 ? summary : $"{summary} The outcome of {unknown} is unknown.");
     }
 
     private async Task StoreAsync(Product product, CancellationToken token)

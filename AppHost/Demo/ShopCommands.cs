@@ -70,7 +70,6 @@ internal sealed class ShopCommands(IDistributedApplicationBuilder builder, ShopK
 
     private async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
     {
-        var commands = context.Services.GetRequiredService<ResourceCommandService>();
         var worker = Shop.ActiveOf(builder, context.Services).Services[ShopService.Notifications].Resource;
 
         // Otherwise, the worker would not start again while a Redis server is down, for example after "Crash primary".
@@ -82,13 +81,13 @@ internal sealed class ShopCommands(IDistributedApplicationBuilder builder, ShopK
         try
         {
             _isMailSlow = true;
-            await commands.ExecuteCommandAsync(worker, begin, context.CancellationToken);
+            await ResourceStep.RunAsync(worker, begin, context.Services, context.CancellationToken);
             return await ClientFor(context).SendTrafficAsync(40, context.CancellationToken);
         }
         finally
         {
             _isMailSlow = false;
-            await commands.ExecuteCommandAsync(worker, end, CancellationToken.None);
+            await ResourceStep.RunAsync(worker, end, context.Services, CancellationToken.None);
         }
     }
 }
@@ -140,7 +139,19 @@ internal static class ShopCommandsExtensions
             IconName = icon,
             UpdateState = EnableIfHealthy,
         };
-        service.WithCommand(name, title, async context => CommandResults.Success(await runAsync(context)), options);
+        service.WithCommand(name, title, ExecuteAsync, options);
+
+        async Task<ExecuteCommandResult> ExecuteAsync(ExecuteCommandContext context)
+        {
+            try
+            {
+                return CommandResults.Success(await runAsync(context));
+            }
+            catch (Exception e) when (e is InvalidOperationException or HttpRequestException)
+            {
+                return CommandResults.Failure(e);
+            }
+        }
     }
 
     private static ResourceCommandState EnableIfHealthy(UpdateCommandStateContext context)
