@@ -10,6 +10,11 @@ public sealed class DashboardCommandTests(StartedAppHost host)
 {
     private const string Worker = "notifications-worker";
 
+    [Fact]
+    [Trait("Speed", "Long")]
+    public async Task Command_succeeds_if_the_worker_restarts_and_all_orders_are_placed()
+        => Assert.Equal("200 of 200 orders were placed.", await host.CommandAsync(Worker, "slow-consumer"));
+
     [Theory]
     [InlineData("slow-consumer", "restart")]
     [InlineData("stop-consumer", "start")]

@@ -10,7 +10,7 @@ namespace AspireRedis.Pages.Tests;
 public sealed class DashboardMenuTests(StartedAppHost host, Chromium chromium) : IClassFixture<Chromium>
 {
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Idle_shop_publishes_no_resource_and_its_menus_take_each_click()
+    public async Task Idle_shop_publishes_no_resource_and_its_right_click_menu_takes_each_click()
     {
         await using var browser = await chromium.NewContextAsync(width: 1440, height: 1400);
         var dashboard = await browser.NewPageAsync();
@@ -26,6 +26,15 @@ public sealed class DashboardMenuTests(StartedAppHost host, Chromium chromium) :
             await seed.ClickAsync();
             await Eventually.TrueAsync(async () => await host.StockAsync("sofa") == 3, $"click {clicks} has restored the sofas");
         }
+
+        // The menu "…" would replace its items now, which loses clicks. That is why the docs name this menu.
+        await OpenMenuAsync("inventory-api", seed);
+        var id = await seed.GetAttributeAsync("id");
+        await host.CommandAsync("redis-group-mailers", "pause");
+        await Tour.Visitor.ExpectRowAsync(dashboard, "redis-group-mailers", "Paused");
+        await host.CommandAsync("redis-group-mailers", "resume");
+        Assert.NotNull(id);
+        Assert.Equal(id, await seed.GetAttributeAsync("id"));
 
         // The README names this submenu.
         await OpenMenuAsync("orders-api", Item("Commands"));

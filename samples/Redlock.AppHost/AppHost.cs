@@ -1,7 +1,7 @@
 // Three contenders take turns with a lock on five independent Redis servers.
 // Run: dotnet run --project samples/Redlock.AppHost
 //
-// On the dashboard, watch the row nightly-report, and choose Stop in the menu of a server:
+// On the dashboard, watch the row nightly-report, and choose Stop in the right-click menu of a server:
 //   With one or two servers stopped, the lock still passes from one contender to the next.
 //   With three stopped, the holder loses the lock, and nobody gets it until you start a server again.
 
