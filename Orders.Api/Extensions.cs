@@ -55,6 +55,8 @@ internal static class Extensions
             .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
             .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
 
+        redis.Partition(partitions.Products).Event<SalesChange>(change => change.Id, options => options.Stream = SalesChange.Stream);
+
         // This event is rare. With this option, its stream is set up at the start, and not during the outage of a shard.
         redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
 
@@ -65,6 +67,9 @@ internal static class Extensions
         AddPaymentsGroup(redis);
         AddTimeoutsGroup(redis, partitions);
         redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+        redis.AddLiveView<OrderChanged, List<OrderUpdate>>(
+            changed => changed.OrderId,
+            (services, orderId, token) => services.GetRequiredService<OrderFeed>().ReadAsync(orderId, token));
     }
 
     private static void AddPaymentsGroup(RedisCoordinationBuilder redis)

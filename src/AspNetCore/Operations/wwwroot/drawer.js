@@ -1,4 +1,5 @@
 import { act, get, post } from "./api.js";
+import { compensationRisk } from "./dead-letters.js";
 import { confirmed, openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { badgeOf, fieldOf, payloadFieldsOf, readEvents, typeOf } from "./event.js";
@@ -9,6 +10,8 @@ import { button, errorBanner, externalLink, facts, notify, submitButton, withLoa
 
 const timeTitles = { dead: "Given up", scheduled: "Due" };
 const externalAdvice = "Another program reads in this group. It must acknowledge and retry its entries itself.";
+const fairnessAdvice = "The event's tenant and the field fairness_key belong together, so change both or neither. "
+  + "Only fairness_key decides in which tenant's turn the event is handled, and which pause applies.";
 
 /** Shows everything about an event. Calls onMoved after an action has moved it to another state. */
 export async function showEvent(row, overview, onMoved) {
@@ -110,10 +113,14 @@ function summaryOf(row, traceUrl) {
   ]);
 }
 
-function adviceFor({ state, group, consumer }, { stop, saga, hasSagaEnded }) {
+function adviceFor({ state, group, consumer, isCompensated }, { stop, saga, hasSagaEnded }) {
   if (state === "done") {
     return "The event was handled, skipped or deleted, or it became a dead letter. Redis does not record which. "
       + "If an effect is missing, read the log of the group's service.";
+  }
+  if (state === "dead" && isCompensated) {
+    return `The group ${group} has given up, and its give-up handler has run. `
+      + "Check that the compensation is complete, and then delete the dead letter.";
   }
   if (stop) {
     return stop;
@@ -168,20 +175,34 @@ async function retry({ stream, group, id }, finish) {
 
 function deadLetterActions(row, finish) {
   const letter = { stream: row.stream, id: row.id };
+  // Only a confirmed requeue sends this request.
+  const request = { ...letter, evenIfCompensated: row.isCompensated };
   const requeued = `The event was requeued for the group ${row.group} of ${row.stream}.`;
   return [
-    button("Requeue", requeue, { tone: "primary" }),
-    button("Edit and requeue", () => edit(row, requeueWith, finish)),
+    button("Requeue", requeue, { tone: row.isCompensated ? "plain" : "primary" }),
+    button("Edit and requeue", editAndRequeue),
     button("Delete", deleteLetter, { tone: "danger" }),
   ];
 
+  async function mayRequeue(verb) {
+    return !row.isCompensated || await confirmed("Requeue this compensated event?", compensationRisk, verb);
+  }
+
   async function requeue() {
-    const hasMoved = await act("dead-letters/requeue", letter, requeued);
-    finish({ hasMoved });
+    if (await mayRequeue("Requeue anyway")) {
+      const hasMoved = await act("dead-letters/requeue", request, requeued);
+      finish({ hasMoved });
+    }
+  }
+
+  async function editAndRequeue() {
+    if (await mayRequeue("Edit it anyway")) {
+      edit(row, requeueWith, finish);
+    }
   }
 
   async function requeueWith(changes) {
-    await post("dead-letters/requeue", { ...letter, changes });
+    await post("dead-letters/requeue", { ...request, changes });
     notify(requeued);
   }
 
@@ -225,6 +246,7 @@ function edit(row, save, finish) {
   const problem = h("div", { role: "alert" });
   const form = h("form",
     h("p.muted", "The changed event replaces the dead letter. It keeps its event id and its hidden fields."),
+    fieldOf(row, "fairness_key") !== undefined && h("p.banner.info", fairnessAdvice),
     editors.map(editor => h("label", h("span", editor.name), editor.input)),
     h("details", h("summary", "Add a field"), h("label", "Name", newName), h("label", "Value", newValue)),
     problem,

@@ -26,8 +26,8 @@ export function events(root, parameters, leaving) {
     overview = latest;
     if (!listing) {
       start();
-    } else if (!work && listing.isShort && listing.isOutOfDate(overview)) {
-      await readAgain();
+    } else if (!work) {
+      await catchUp();
     }
 
     if (group && !key && !search) {
@@ -43,6 +43,17 @@ export function events(root, parameters, leaving) {
 
     // The element survives a change of the URL, and ignores its attributes once the user has changed it.
     root.querySelector("select").value = parameters.stream ?? "";
+  }
+
+  /** Reads what an outage has kept from the list, and keeps a short list current. */
+  async function catchUp() {
+    if (listing.missedStreams.hasAnyReturned(overview)) {
+      start();
+    } else if (listing.isShort && listing.isOutOfDate(overview)) {
+      await readAgain();
+    } else if (failure) {
+      run(readPage);
+    }
   }
 
   /** Replaces the rows in one step, so that the list does not flicker. */
@@ -76,10 +87,10 @@ export function events(root, parameters, leaving) {
     const cancellation = new AbortController();
     const signal = AbortSignal.any([leaving, cancellation.signal]);
     work = { text, cancel: () => cancellation.abort() };
-    failure = null;
     draw();
     try {
       await steps(signal);
+      failure = null;
     } catch (error) {
       failure = signal.aborted ? null : error.message;
     }
@@ -102,17 +113,19 @@ export function events(root, parameters, leaving) {
   }
 
   async function confirmAndChangeAll(action) {
-    const targets = await confirmDeadLetters(action, overview, parameters);
-    if (targets) {
-      await changeAll(action, targets);
+    const confirmation = await confirmDeadLetters(action, overview, parameters);
+    if (confirmation) {
+      await changeAll(action, confirmation);
     }
   }
 
-  async function changeAll({ path, outcome }, targets) {
+  async function changeAll({ path, outcome }, { targets, evenIfCompensated }) {
     let changed = 0;
+    let skipped = 0;
     await run(sendBatches, `${outcome} 0 so far`);
     const result = changed > 0 || failure === null ? `${outcome} ${count(changed, "dead letter")}.` : "";
-    notify(`${result} ${failure ?? ""}`.trim(), { isError: failure !== null });
+    const remark = skipped > 0 && `Skipped ${count(skipped, "compensated dead letter")}.`;
+    notify([result, remark, failure].filter(Boolean).join(" "), { isError: failure !== null });
     if (!leaving.aborted) {
       reopen();
     }
@@ -122,8 +135,9 @@ export function events(root, parameters, leaving) {
         let cursor;
         // Cancelling waits for the current request. Otherwise, the dead letters that it changes would not be counted.
         while (cursor !== null && !signal.aborted) {
-          const batch = await post(path, { stream, until, group, search, cursor });
+          const batch = await post(path, { stream, until, group, search, cursor, evenIfCompensated });
           changed += batch.count;
+          skipped += batch.skipped;
           cursor = batch.next;
           work.text = `${outcome} ${number(changed)} so far`;
           draw();
@@ -176,7 +190,7 @@ export function events(root, parameters, leaving) {
   }
 
   function hasUnknownStreams() {
-    return streamFailuresOf(overview, parameters).length > 0;
+    return !listing.missedStreams.isEmpty || streamFailuresOf(overview, parameters).length > 0;
   }
 
   function actionsForAll() {
