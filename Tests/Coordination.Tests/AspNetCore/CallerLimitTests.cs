@@ -16,7 +16,9 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore;
 
-/// <summary>Tests whose limit a request uses. The site has the default scheme, and its API has another. All callers have one address.</summary>
+/// <summary>
+/// Tests whose limit a request uses. The site has the default scheme, and its API has another. All callers have one address.
+/// </summary>
 [Trait("Speed", "Fast")]
 public sealed class CallerLimitTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
@@ -75,7 +77,8 @@ public sealed class CallerLimitTests(RedisFixture redis) : IClassFixture<RedisFi
     public async Task Global_limiter_of_the_application_still_counts_each_request_once(string path)
     {
         var window = new FixedWindowRateLimiterOptions { PermitLimit = 3, Window = TimeSpan.FromHours(1) };
-        await using var global = PartitionedRateLimiter.Create<HttpContext, int>(_ => RateLimitPartition.GetFixedWindowLimiter(0, _ => window));
+        await using var global = PartitionedRateLimiter.Create<HttpContext, int>(
+            _ => RateLimitPartition.GetFixedWindowLimiter(0, _ => window));
         await using var app = await StartAsync(limitsFirst: true, global);
 
         Assert.Equal(3, await CountAllowedAsync(app, path, Api, "ann"));

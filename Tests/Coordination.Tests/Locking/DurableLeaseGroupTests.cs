@@ -65,7 +65,12 @@ public sealed class DurableLeaseGroupTests(ReplicaFixture redis) : IClassFixture
     {
         const int Callers = 100;
         var name = $"order:{level}";
-        var options = s_replica with { Durability = level, WaitTimeout = TimeSpan.FromMinutes(5), HandoffTimeout = TimeSpan.FromMinutes(1) };
+        var options = s_replica with
+        {
+            Durability = level,
+            WaitTimeout = TimeSpan.FromMinutes(5),
+            HandoffTimeout = TimeSpan.FromMinutes(1),
+        };
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await client.Leases.AcquireAsync(name, options);
         List<int> served = [];

@@ -72,7 +72,8 @@ internal sealed class ConfiguredLimits(IConfiguration configuration, string serv
 
     private TimedRateLimit[] Read(string policy)
     {
-        var sections = KnownSettings.SectionsOf(policy, _required).Select(name => configuration.GetSection($"{Section}:{name}"));
+        var paths = KnownSettings.SectionsOf(policy, _required).Select(name => $"{Section}:{name}");
+        var sections = paths.Select(configuration.GetSection);
         var limits = LimitSettings.Read(configuration, [.. sections], policy, service);
         return configuration.GetSetting("RateLimits:Enabled", true) ? limits : [];
     }

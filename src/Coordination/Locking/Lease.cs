@@ -35,9 +35,11 @@ internal abstract class Lease : IAsyncDisposable
         Telemetry = telemetry;
         _validUntil = ValidUntil(clock, sentAt, Options.Ttl);
         _acquiredAt = clock.GetTimestamp();
-
-        // Only the timers of a fake clock capture the caller's ambient data.
-        _timer = clock == TimeProvider.System ? CreateTimer() : Background.Start(CreateTimer);
+        _timer = Background.Start(() => DeadlineClock.For(clock).CreateTimer(
+            static lease => ((Lease)lease!).OnTimer(),
+            this,
+            Timeout.InfiniteTimeSpan,
+            Timeout.InfiniteTimeSpan));
     }
 
     private enum State
@@ -191,12 +193,6 @@ internal abstract class Lease : IAsyncDisposable
     protected virtual void OnEnded()
     {
     }
-
-    private ITimer CreateTimer() => DeadlineClock.For(Clock).CreateTimer(
-        static lease => ((Lease)lease!).OnTimer(),
-        this,
-        Timeout.InfiniteTimeSpan,
-        Timeout.InfiniteTimeSpan);
 
     private void OnTimer()
     {

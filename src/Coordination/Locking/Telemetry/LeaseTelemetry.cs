@@ -41,7 +41,11 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     public ILogger Logger { get; } = new SafeLogger<LeaseTelemetry>(logger);
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
-    public async Task<ILease?> AcquireAsync(string resource, LeaseOptions options, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
+    public async Task<ILease?> AcquireAsync(
+        string resource,
+        LeaseOptions options,
+        TimeProvider clock,
+        Func<Activity?, Task<ILease?>> acquire)
     {
         var source = CoordinationDiagnostics.ActivitySource;
         var activity = source.HasListeners() ? source.StartSafely(SpanName(resource), ActivityKind.Client) : null;
