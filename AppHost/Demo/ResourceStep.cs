@@ -52,7 +52,8 @@ internal static class ResourceStep
             var state = snapshot.State?.Text;
             var isNewProcess = snapshot.StartTimeStamp is not null && snapshot.StartTimeStamp != before.StartTimeStamp;
             var hasEnded = KnownResourceStates.TerminalStates.Contains(state);
-            return state == KnownResourceStates.FailedToStart || (isNewProcess && (hasEnded || snapshot.HealthStatus == HealthStatus.Healthy));
+            var isHealthy = snapshot.HealthStatus == HealthStatus.Healthy;
+            return state == KnownResourceStates.FailedToStart || (isNewProcess && (hasEnded || isHealthy));
         }
     }
 }

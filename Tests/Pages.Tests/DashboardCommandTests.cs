@@ -1,5 +1,4 @@
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Pages.Tests;
@@ -21,7 +20,7 @@ public sealed class DashboardCommandTests(StartedAppHost host)
     [Trait("Speed", "Long")]
     public async Task Command_fails_if_the_worker_does_not_come_up_again(string command, string step)
     {
-        var worker = host.App.Services.GetRequiredService<DistributedApplicationModel>().Resources.Single(resource => resource.Name == Worker);
+        var worker = FindWorker();
         var invalidSetting = new EnvironmentCallbackAnnotation("Mail__PickupDelay", () => "no time");
         using var bound = new CancellationTokenSource(2 * StartedAppHost.Bound);
         worker.Annotations.Add(invalidSetting);
@@ -45,8 +44,8 @@ public sealed class DashboardCommandTests(StartedAppHost host)
     [Fact]
     public async Task Command_fails_if_Aspire_refuses_one_of_its_steps()
     {
-        var worker = host.App.Services.GetRequiredService<DistributedApplicationModel>().Resources.Single(resource => resource.Name == Worker);
-        var restart = worker.Annotations.OfType<ResourceCommandAnnotation>().Single(one => one.Name == KnownResourceCommands.RestartCommand);
+        var worker = FindWorker();
+        var restart = worker.Annotations.OfType<ResourceCommandAnnotation>().Single(one => one.Name == "restart");
         var position = worker.Annotations.IndexOf(restart);
         var refusal = CommandResults.Failure("The orchestrator is busy.");
         worker.Annotations[position] = new ResourceCommandAnnotation(
@@ -63,4 +62,7 @@ public sealed class DashboardCommandTests(StartedAppHost host)
             worker.Annotations[worker.Annotations.ToList().FindIndex(one => one is ResourceCommandAnnotation { Name: "restart" })] = restart;
         }
     }
+
+    private IResource FindWorker()
+        => host.App.Services.GetRequiredService<DistributedApplicationModel>().Resources.Single(resource => resource.Name == Worker);
 }

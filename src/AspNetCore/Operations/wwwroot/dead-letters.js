@@ -39,8 +39,8 @@ export async function countDeadLettersOfGroup(overview, filter, signal) {
 }
 
 /**
- * Returns the targets, which are the streams with the limit of the action in each, and whether the operator has included
- * compensated events. Returns null unless the operator confirms the action.
+ * Returns the targets, which are the streams with the limit of the action in each, and whether the operator has
+ * included compensated events. Returns null unless the operator confirms the action.
  */
 export async function confirmDeadLetters(action, overview, filter) {
   const { search } = filter;

@@ -157,7 +157,7 @@ async function list(selection, state, signal) {
 function returnToFirstPage(selection, leaving) {
   delete selection.cursor;
   if (!leaving.aborted) {
-    history.replaceState(null, "", linkTo("sagas", selection));
+    window.history.replaceState(null, "", linkTo("sagas", selection));
   }
 }
 
