@@ -1,6 +1,5 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.AppHost.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Puppet;

@@ -121,7 +121,7 @@ public sealed class LiveViewGuideTests
             #region live-production
             app.UseRateLimiter();
             app.MapGet("/auctions/{id:maxlength(64)}/price", (string id, ILiveView<Price> prices, CancellationToken token)
-                    => TypedResults.ServerSentEvents(Heartbeats.Add(prices.WatchAsync(id, token), TimeSpan.FromSeconds(15))))
+                    => TypedResults.ServerSentEvents(Heartbeats.Add(prices.WatchAsync(id, token), TimeSpan.FromSeconds(15), token)))
                 .RequireRateLimiting("streams")
                 .DisableRequestTimeout();
             #endregion

@@ -15,7 +15,7 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
     private static readonly DiagnosticDescriptor s_rule = new(
         Id,
         title: "A stored class needs a name in Redis",
-        messageFormat: "'{0}' {1}.",
+        messageFormat: "'{0}' {1}. {2}.",
         category: "Reliability",
         DiagnosticSeverity.Warning,
         isEnabledByDefault: true,
@@ -53,16 +53,17 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
             return;
         }
 
-        var advice = $"has a name in Redis that a rename would change, which would leave its data behind. Write [RedisName({use.Literal})]";
-        context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), context.ContainingSymbol?.Name, advice));
+        const string Problem = "has a name in Redis that a rename would change, which would leave its data behind";
+        var advice = $"Write [RedisName({use.Literal})]";
+        context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), context.ContainingSymbol?.Name, Problem, advice));
     }
 
     private static void Check(SyntaxNodeAnalysisContext context, MissingNames names)
     {
         foreach (var missing in names.In(context.Node, context.SemanticModel, context.CancellationToken))
         {
-            var advice = $"has no name in Redis. {AdviceFor(missing, context.Compilation)}";
-            context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), missing.Type.Name, advice));
+            var advice = AdviceFor(missing, context.Compilation);
+            context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), missing.Type.Name, "has no name in Redis", advice));
         }
     }
 

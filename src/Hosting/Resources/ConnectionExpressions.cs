@@ -1,5 +1,4 @@
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Resources;
 

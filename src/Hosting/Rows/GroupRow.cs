@@ -21,8 +21,8 @@ internal sealed class GroupRow : StatusRow
         : base($"{redis}-group-{group}", "Consumer group", "TextBulletListSquare", "overview")
     {
         var builder = application.CreateResourceBuilder(this);
-        Add("pause", "Pause", "Pause", (status, token) => _groups.PauseAsync(status.Stream, status.Group, token));
-        Add("resume", "Resume", "Play", (status, token) => _groups.ResumeAsync(status.Stream, status.Group, token));
+        Add("pause", "Pause", "Pause", PauseAsync);
+        Add("resume", "Resume", "Play", ResumeAsync);
         Add("requeue", "Requeue dead letters", "ArrowRedo", RequeueAsync);
 
         void Add(string name, string title, string icon, Func<ConsumerGroupStatus, CancellationToken, Task> changeAsync)
@@ -103,6 +103,25 @@ internal sealed class GroupRow : StatusRow
     {
         peak.Record(value);
         return WithPeak(value, peak.Value);
+    }
+
+    private static InvalidOperationException NotFound(ConsumerGroupStatus status)
+        => new($"The stream {status.Stream} has no consumer group {status.Group}.");
+
+    private async Task PauseAsync(ConsumerGroupStatus status, CancellationToken token)
+    {
+        if (!await _groups.PauseAsync(status.Stream, status.Group, token))
+        {
+            throw NotFound(status);
+        }
+    }
+
+    private async Task ResumeAsync(ConsumerGroupStatus status, CancellationToken token)
+    {
+        if (!await _groups.ResumeAsync(status.Stream, status.Group, token))
+        {
+            throw NotFound(status);
+        }
     }
 
     private async Task RequeueAsync(ConsumerGroupStatus status, CancellationToken token)

@@ -205,7 +205,7 @@ internal sealed class SagaWriter : IStoreExtension
         }
     }
 
-    /// <summary>Returns the write of a first state. If newer code has sent it, the write keeps the properties that this code lacks.</summary>
+    /// <summary>Returns the write of a first state. It keeps the properties that only the sender's code has.</summary>
     private RecordWrite CreateFirstState(string id, SagaPayload payload)
     {
         var sent = payload.ToRecord();

@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.Testing;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Queue.Operating;
@@ -165,7 +164,7 @@ public sealed class RedisCompensationTests(RedisFixture redis) : CompensationCas
     public async Task Edited_dead_letter_needs_the_confirmation_too()
     {
         var letter = await GiveUpAsync();
-        OnEvent = (credited, context, _) => context.CommitAsync(tx => CreditAsync(tx, credited.AccountId));
+        OnEvent = (credited, context, token) => context.CommitAsync(tx => CreditAsync(tx, credited.AccountId), token);
         var letters = (RedisDeadLetters)Letters;
         var changes = new Dictionary<string, string?> { ["accountId"] = "bob" };
 

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Common;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>

@@ -50,7 +50,7 @@ public sealed class HistoryPropertyTests(RedisFixture servers) : ReleaseHosts, I
         Assert.Null(await old.Store().GetAtVersionAsync<Wallet>("ann", count + 2));
     }
 
-    private static Task AppendAsync<T>(IHost host, object happened, int count = 1)
+    private static Task<long[]> AppendAsync<T>(IHost host, object happened, int count = 1)
         where T : class
         => host.Store().TransactAsync(tx => Task.WhenAll(Enumerable.Range(0, count).Select(_ => tx.AppendAsync<T>("ann", happened))));
 

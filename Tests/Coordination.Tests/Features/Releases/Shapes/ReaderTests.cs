@@ -140,16 +140,19 @@ public sealed class ReaderTests(RedisFixture servers) : ReleaseHosts, IClassFixt
         public string Meaning => $"{Amount - Discount}";
     }
 
+    [RedisName("order")]
     public sealed record RenamedOrder(int Amount, string Category, Status Status, int Rebate = 0) : IValue
     {
         public string Meaning => $"{Amount - Rebate}";
     }
 
+    [RedisName("order")]
     public sealed record UnpaidOrder(int Amount, int Discount, string Category, RenamedStatus Status) : IValue
     {
         public string Meaning => $"{Status}";
     }
 
+    [RedisName("order")]
     public sealed record DatedOrder(long Amount, DateOnly Day) : IValue
     {
         public string Meaning => $"{Amount}";

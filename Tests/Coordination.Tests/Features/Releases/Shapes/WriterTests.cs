@@ -250,6 +250,7 @@ public sealed class WriterTests(RedisFixture servers) : ReleaseHosts, IClassFixt
 
     public sealed record Tree<T>(T Value, List<Tree<T>> Children);
 
+    [RedisName("amount")]
     public sealed record NarrowDiscounted(short Amount, int Discount = 0);
 
     public union NumberOrText(long, string);

@@ -37,6 +37,7 @@ public sealed record WithoutDefault<TChange>(int Amount, string Category) : IVal
     public string Meaning => $"{Amount}{Category}";
 }
 
+[RedisName("amount")]
 public sealed record Renamed(int Euros) : IValue
 {
     public string Meaning => $"{Euros}";
@@ -47,11 +48,13 @@ public sealed record RenamedWithName([property: JsonPropertyName("amount")] int 
     public string Meaning => $"{Euros}";
 }
 
+[RedisName("amount")]
 public sealed record Discounted(int Amount, int Discount = 0) : IValue
 {
     public string Meaning => $"{Amount - Discount}";
 }
 
+[RedisName("amount")]
 public sealed record Rebated(int Amount, int Rebate = 0) : IValue
 {
     public string Meaning => $"{Amount - Rebate}";
