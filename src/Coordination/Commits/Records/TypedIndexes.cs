@@ -32,7 +32,7 @@ public abstract class RecordIndex<T>
     internal RecordIndex Declaration { get; private protected init; }
 }
 
-/// <summary>An index that lists the records with a given value, sorted by id.</summary>
+/// <summary>An index that lists the records with a given value, sorted by id as text, so that 12 comes before 9.</summary>
 /// <inheritdoc cref="RecordIndex{T}" path="/remarks"/>
 /// <typeparam name="T">The record type. In a hierarchy, this is the base type.</typeparam>
 /// <typeparam name="TValue">The type of the values.</typeparam>
@@ -65,7 +65,8 @@ public sealed class RecordIndex<T, TValue, TKey> : RecordIndex<T>
         => Declaration = Declaration.WithValue(value).WithOrder(orderBy);
 }
 
-/// <summary>An index that lists all records of a type, sorted by id.</summary>
+/// <summary>An index that lists all records of a type, sorted by id as text, so that 12 comes before 9.</summary>
+/// <remarks>To sort by a number, make it the sort key of an <see cref="OrderedIndex{T, TKey}"/>.</remarks>
 /// <param name="name">The name, of ASCII letters, digits and hyphens.</param>
 /// <typeparam name="T">The record type. In a hierarchy, this is the base type.</typeparam>
 public sealed class OrderedIndex<T>(string name) : RecordIndex<T>(name)
