@@ -36,16 +36,16 @@ internal static class Extensions
             .Record<MonthlySales>(MonthlySales.Declare)
             .Record<ProductSales>(ProductSales.Declare);
 
+        redis.AddLiveView<ProductChanged, Dictionary<string, ProductView>>(
+            _ => ProductFeed.Key,
+            (services, _, token) => ProductFeed.ReadAsync(services.GetRequiredService<IRedisStore>(), token));
+
         // Each overdue reservation produces an event every minute, so delete handled events soon to save memory.
         redis.ConfigureEvent<ReservationOverdue>(options => options.RetentionPeriod = TimeSpan.FromMinutes(1));
 
         redis.AddBatchHandler<OrderPaid, Settlement>("stock")
             .AddHandler<ReservationPaid, Settlement>("stock")
             .AddHandler<OrderEnded, Settlement>("stock");
-
-        redis.AddLiveView<ProductChanged, Dictionary<string, ProductView>>(
-            _ => ProductFeed.Key,
-            (services, _, token) => ProductFeed.ReadAsync(services.GetRequiredService<IRedisStore>(), token));
 
         redis.AddRecurringJob<DeleteOldSales>(DeleteOldSales.Job, "0 3 * * *", job => job.FreesMemory = true);
         redis.AddRecurringJob<Reminders>(Reminders.Job, "* * * * *", job =>

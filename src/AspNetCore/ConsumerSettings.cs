@@ -30,7 +30,7 @@ internal sealed class ConsumerSettings(
             var concurrency = options.ConfiguredConcurrency;
             var effective = options.MaxConcurrency;
             KnownSettings.Bind(configuration, path, options);
-            var hasSetting = !string.IsNullOrWhiteSpace(configuration[$"{path}:{nameof(options.MaxConcurrency)}"]);
+            var hasSetting = !string.IsNullOrWhiteSpace(configuration.GetSection(path)[nameof(options.MaxConcurrency)]);
             if (!hasSetting && options.MaxConcurrency == effective)
             {
                 options.ConfiguredConcurrency = concurrency;

@@ -75,7 +75,7 @@ internal sealed class RecordType
     /// </summary>
     public bool IsWriter { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether a saga of this instance waits for signals of this type.</summary>
+    /// <summary>Gets or sets a value indicating whether this instance has code that waits for signals of this type.</summary>
     public bool IsAwaitedSignal { get; set; }
 
     public PartitionLayout Layout { get; }

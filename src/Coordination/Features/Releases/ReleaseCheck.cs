@@ -186,7 +186,7 @@ internal sealed class ReleaseCheck(
     private List<Comparison> ListComparisons(List<Fact> facts, bool isNewRelease)
     {
         var written = facts.Where(fact => fact.Kind == Fact.Record).Select(fact => fact.Name);
-        var shaped = facts.Select(ShapeFact.From).OfType<ShapeFact>().Where(fact => fact.Name.Kind == ValueKind.Record);
+        var shaped = facts.Select(ShapeFact.From).OfType<ShapeFact>().Where(fact => fact.Name.Kind == StoredKind.Record);
         var known = store.Records.All.Select(type => type.Name);
         var scan = new SampleScan(deployment, [.. written, .. shaped.Select(fact => fact.Name.Name), .. known]);
         var removals = new Removals(release.Removed, facts, OwnFacts);

@@ -32,7 +32,7 @@ internal sealed class Removals(IReadOnlySet<string> removed, List<Fact> stored, 
     private bool Covers(ShapeFact shape)
     {
         var name = shape.Name.Name;
-        var isRemovedRecord = shape.Name.Kind == ValueKind.Record && Covers(Fact.Record, name);
+        var isRemovedRecord = shape.Name.Kind == StoredKind.Record && Covers(Fact.Record, name);
         return isRemovedRecord || removed.Contains(ShapeFact.RemovalOf(name, shape.Version));
     }
 

@@ -40,7 +40,7 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         bool IsOfOtherRole(Fact fact) => fact switch
         {
             { Kind: Fact.Record, Stream: Fact.Declared } => others.Contains(fact.Name),
-            _ => others.Count > 0 && ShapeFact.From(fact)?.Name is { Kind: ValueKind.Record } shape && others.Contains(shape.Name),
+            _ => others.Count > 0 && ShapeFact.From(fact)?.Name is { Kind: StoredKind.Record } shape && others.Contains(shape.Name),
         };
     }
 

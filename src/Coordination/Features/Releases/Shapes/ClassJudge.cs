@@ -6,7 +6,7 @@ internal sealed class ClassJudge(StoredClass own, RecordSample sample, Cancellat
 {
     private const int MaxListedChanges = 5;
 
-    private List<Reading>? _readings;
+    private List<Legibility>? _readings;
 
     /// <summary>Compares the class, or that of an upcast, with the earlier shapes of one version.</summary>
     /// <param name="shapes">The shapes.</param>
@@ -62,7 +62,7 @@ internal sealed class ClassJudge(StoredClass own, RecordSample sample, Cancellat
 
         // A path also changes if a converter or a dictionary takes over the same JSON, so a record must confirm the loss.
         var dropped = outlines.ListDroppedPaths(own);
-        if (dropped is [] || !(await SampleAsync().ConfigureAwait(false)).Contains(Reading.Partial))
+        if (dropped is [] || !(await SampleAsync().ConfigureAwait(false)).Contains(Legibility.Partial))
         {
             return null;
         }
@@ -87,7 +87,7 @@ internal sealed class ClassJudge(StoredClass own, RecordSample sample, Cancellat
             return null;
         }
 
-        var deletion = own.Name.Kind == ValueKind.Record
+        var deletion = own.Name.Kind == StoredKind.Record
             ? "You can delete the upcast when the migration has finished."
             : $"If no value of that version is stored any more, add {DescribeRemoval(version)} instead.";
         return $"{own.Type.Name} has version {own.Version}, and cannot read version {version} of {own.Name}. "
@@ -98,11 +98,12 @@ internal sealed class ClassJudge(StoredClass own, RecordSample sample, Cancellat
     private async Task<bool> IsMostlyLostAsync(bool countsPartial)
     {
         var readings = await SampleAsync().ConfigureAwait(false);
-        var lost = readings.Count(reading => reading == Reading.Failed || (countsPartial && reading == Reading.Partial));
-        return lost > readings.Count(reading => reading != Reading.Irrelevant) - lost;
+        var lost = readings.Count(reading => reading == Legibility.Failed || (countsPartial && reading == Legibility.Partial));
+        return lost > readings.Count(reading => reading != Legibility.Irrelevant) - lost;
     }
 
-    private async Task<List<Reading>> SampleAsync() => _readings ??= await own.SampleAsync(sample, cancellationToken).ConfigureAwait(false);
+    private async Task<List<Legibility>> SampleAsync()
+        => _readings ??= await own.SampleAsync(sample, cancellationToken).ConfigureAwait(false);
 
     private string Describe(Type changed, List<ShapeChange> changes, int version, bool isWritten)
     {

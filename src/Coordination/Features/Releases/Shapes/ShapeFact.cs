@@ -4,9 +4,9 @@ using System.Text.Json;
 namespace AspireRedis.Coordination;
 
 /// <summary>Specifies what a service stores. The names are a stored format.</summary>
-internal enum ValueKind
+internal enum StoredKind
 {
-    /// <summary>Records, including the states of sagas and histories.</summary>
+    /// <summary>Records, including the states of histories and of other packages.</summary>
     Record,
 
     /// <summary>Events, including timers and the events of histories.</summary>
@@ -18,7 +18,7 @@ internal enum ValueKind
 /// <param name="Kind">The kind of the values.</param>
 /// <param name="Name">The name of their class in Redis.</param>
 /// <param name="Stream">The stream of an event, because events in different streams may have the same name.</param>
-internal sealed record ValueName(ValueKind Kind, string Name, string Stream = "")
+internal sealed record ValueName(StoredKind Kind, string Name, string Stream = "")
 {
     /// <summary>Returns the text for messages, such as <c>the records 'seat'</c>.</summary>
     public override string ToString() => $"the {Kind.ToString().ToLowerInvariant()}s '{Name}'";
@@ -44,7 +44,7 @@ internal sealed record ShapeFact(ValueName Name, int Version, bool IsWritten, st
             return null;
         }
 
-        if (!Enum.TryParse<ValueKind>(kindText, out var kind) || !int.TryParse(fact.Value, CultureInfo.InvariantCulture, out var version))
+        if (!Enum.TryParse<StoredKind>(kindText, out var kind) || !int.TryParse(fact.Value, CultureInfo.InvariantCulture, out var version))
         {
             return null;
         }

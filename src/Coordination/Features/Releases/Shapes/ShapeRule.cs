@@ -68,14 +68,14 @@ internal sealed class ShapeRule(StoredClasses classes)
         ValueName name, OutlineFacts outlines, ReleaseContext context, CancellationToken cancellationToken)
     {
         var writers = outlines.WritersOf(name);
-        if (classes.Find(name, writers) is not { } own || own is EventClass { IsRead: false })
+        if (classes.Find(name, writers) is not { } own || own is ClassOfEvents { IsRead: false })
         {
             return null;
         }
 
         if (writers.Count > 0)
         {
-            var events = own is RecordClass { History: { } history } ? classes.EventsOf(history) : [];
+            var events = own is ClassOfRecords { History: { } history } ? classes.EventsOf(history) : [];
             foreach (var written in events.Append(own))
             {
                 _adopted[written.ToFact(isWritten: true)] = true;

@@ -3,7 +3,7 @@ using System.Text.Json.Serialization.Metadata;
 namespace AspireRedis.Coordination;
 
 /// <summary>Specifies whether a class reads a stored value.</summary>
-internal enum Reading
+internal enum Legibility
 {
     /// <summary>The value says nothing about this class, because it has another type or a newer version.</summary>
     Irrelevant,
@@ -42,7 +42,7 @@ internal abstract class StoredClass
     public abstract Task<bool> MayMeetAsync(int version, CancellationToken cancellationToken);
 
     /// <summary>Reads a sample of the stored values.</summary>
-    public abstract Task<List<Reading>> SampleAsync(RecordSample sample, CancellationToken cancellationToken);
+    public abstract Task<List<Legibility>> SampleAsync(RecordSample sample, CancellationToken cancellationToken);
 
     public Fact ToFact(bool isWritten)
         => new ShapeFact(Name, Version, isWritten, ClassName.Of(Type), ShapeBuilder.Of(JsonOf(Version)!)).ToFact();

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 internal sealed class StoredClasses(
     RedisStore store, RedisDeployment deployment, IEnumerable<HandlerRegistration> handlers, IEnumerable<Projection> projections)
 {
-    private readonly ConcurrentDictionary<(ValueKind Kind, object Type, bool IsWritten), Fact> _facts = new();
+    private readonly ConcurrentDictionary<(StoredKind Kind, object Type, bool IsWritten), Fact> _facts = new();
 
     private readonly ILookup<EventType, string> _groups = handlers
         .Where(handler => handler.Class is not null)
@@ -21,15 +21,15 @@ internal sealed class StoredClasses(
     /// <summary>Gets the shapes that this instance has stored.</summary>
     public IEnumerable<Fact> WrittenFacts =>
     [
-        .. store.Written.Records.Select(type => FactOf(ValueKind.Record, type, isWritten: true)),
-        .. store.Written.Signals.Select(type => FactOf(ValueKind.Signal, type, isWritten: true)),
+        .. store.Written.Records.Select(type => FactOf(StoredKind.Record, type, isWritten: true)),
+        .. store.Written.Signals.Select(type => FactOf(StoredKind.Signal, type, isWritten: true)),
         .. store.Written.Events.Select(type => FactOf(type, isWritten: true)),
     ];
 
     /// <summary>Gets the shapes that this instance can read.</summary>
     public IEnumerable<Fact> ReadFacts =>
     [
-        .. Records.Select(type => FactOf(type.IsAwaitedSignal ? ValueKind.Signal : ValueKind.Record, type, isWritten: false)),
+        .. Records.Select(type => FactOf(type.IsAwaitedSignal ? StoredKind.Signal : StoredKind.Record, type, isWritten: false)),
         .. ReadEvents.Select(type => FactOf(type, isWritten: false)),
     ];
 
@@ -39,14 +39,14 @@ internal sealed class StoredClasses(
 
     /// <summary>Returns the class that stores or reads values in this release; null if there is none, or if several classes may.</summary>
     public StoredClass? Find(ValueName name, IEnumerable<string> formerClasses)
-        => name.Kind == ValueKind.Event ? FindEvent(name, [.. formerClasses]) : FindRecord(name, formerClasses);
+        => name.Kind == StoredKind.Event ? FindEvent(name, [.. formerClasses]) : FindRecord(name, formerClasses);
 
-    private RecordClass? FindRecord(ValueName name, IEnumerable<string> formerClasses)
+    private ClassOfRecords? FindRecord(ValueName name, IEnumerable<string> formerClasses)
     {
         var finder = new ClassFinder(store);
         if (finder.FindKnownRecord(name.Name) is { } known)
         {
-            return new RecordClass(name.Kind, known, store) { IsGuessed = !store.Records.IsDeclared(known) && !known.IsAwaitedSignal };
+            return new ClassOfRecords(name.Kind, known, store) { IsGuessed = !store.Records.IsDeclared(known) && !known.IsAwaitedSignal };
         }
 
         if (finder.GuessRecord(name.Name, formerClasses) is not { } guessed)
@@ -56,10 +56,10 @@ internal sealed class StoredClasses(
 
         // The store does not learn of this type, so that a wrong guess reserves no name.
         var type = new RecordType(guessed, RecordDeclaration.DefaultOf(guessed), RecordPolicy.OfApplication, store.Records.Json);
-        return new RecordClass(name.Kind, type, store) { IsGuessed = true };
+        return new ClassOfRecords(name.Kind, type, store) { IsGuessed = true };
     }
 
-    private EventClass? FindEvent(ValueName name, List<string> formerClasses)
+    private ClassOfEvents? FindEvent(ValueName name, List<string> formerClasses)
     {
         var namesakes = store.Events.All.Union(ReadEvents).Where(type => type.Name == name.Name && !type.IsOfLibrary).ToList();
         var known = namesakes.Find(type => type.Stream.Name == name.Stream)
@@ -75,17 +75,17 @@ internal sealed class StoredClasses(
         }
 
         var type = new EventType(guessed, new EventOptions(), new EventStream(name.Stream, partitions: null), store.Records.Json);
-        return new EventClass(type, store, deployment) { IsGuessed = true };
+        return new ClassOfEvents(type, store, deployment) { IsGuessed = true };
     }
 
-    private EventClass ClassOf(EventType type)
+    private ClassOfEvents ClassOf(EventType type)
         => new(type, store, deployment) { Groups = [.. _groups[type].Distinct()], Histories = [.. Histories[type].Distinct()] };
 
-    private Fact FactOf(ValueKind kind, RecordType type, bool isWritten)
-        => _facts.GetOrAdd((kind, type, isWritten), _ => new RecordClass(kind, type, store).ToFact(isWritten));
+    private Fact FactOf(StoredKind kind, RecordType type, bool isWritten)
+        => _facts.GetOrAdd((kind, type, isWritten), _ => new ClassOfRecords(kind, type, store).ToFact(isWritten));
 
     private Fact FactOf(EventType type, bool isWritten)
-        => _facts.GetOrAdd((ValueKind.Event, type, isWritten), _ => ClassOf(type).ToFact(isWritten));
+        => _facts.GetOrAdd((StoredKind.Event, type, isWritten), _ => ClassOf(type).ToFact(isWritten));
 
     private ILookup<EventType, RecordType> ListHistories()
     {

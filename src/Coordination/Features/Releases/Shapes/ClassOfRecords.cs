@@ -2,8 +2,8 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The class of records, or of signals, which are declared like records but stored inside their sagas.</summary>
-internal sealed class RecordClass(ValueKind kind, RecordType type, RedisStore store) : StoredClass
+/// <summary>The class of records, or of signals, which are declared like records but stored inside the records that await them.</summary>
+internal sealed class ClassOfRecords(StoredKind kind, RecordType type, RedisStore store) : StoredClass
 {
     private const int RecordsAtOnce = 50;
 
@@ -26,9 +26,9 @@ internal sealed class RecordClass(ValueKind kind, RecordType type, RedisStore st
 
     public override async Task<bool> MayMeetAsync(int version, CancellationToken cancellationToken)
     {
-        if (kind == ValueKind.Signal)
+        if (kind == StoredKind.Signal)
         {
-            // No migration converts the signals that sagas keep.
+            // No migration converts the signals that such a record keeps.
             return version == Version || type.IsAwaitedSignal;
         }
 
@@ -36,28 +36,28 @@ internal sealed class RecordClass(ValueKind kind, RecordType type, RedisStore st
         return catalogs.Exists(catalog => catalog.MayHaveVersion(version));
     }
 
-    public override Task<List<Reading>> SampleAsync(RecordSample sample, CancellationToken cancellationToken)
+    public override Task<List<Legibility>> SampleAsync(RecordSample sample, CancellationToken cancellationToken)
     {
-        return kind == ValueKind.Signal
-            ? Task.FromResult<List<Reading>>([])
+        return kind == StoredKind.Signal
+            ? Task.FromResult<List<Legibility>>([])
             : sample.ExamineAsync(type, RecordsAtOnce, record => Task.FromResult(Read(record)), cancellationToken);
     }
 
-    private Reading Read(SampledRecord record)
+    private Legibility Read(SampledRecord record)
     {
         if (record.Stored.Version > Version || type.NeedsReplay(record.Stored))
         {
-            return Reading.Irrelevant;
+            return Legibility.Irrelevant;
         }
 
         try
         {
             type.Read(record.Key, record.Stored);
-            return type.HasUnknownProperties(record.Stored) ? Reading.Partial : Reading.Whole;
+            return type.HasUnknownProperties(record.Stored) ? Legibility.Partial : Legibility.Whole;
         }
         catch (InvalidDataException e) when (RecordSample.IsCausedByRecord(e))
         {
-            return Reading.Failed;
+            return Legibility.Failed;
         }
     }
 }

@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>The class of events, which wait in a stream or as timers, or are part of histories.</summary>
-internal sealed class EventClass(EventType type, RedisStore store, RedisDeployment deployment) : StoredClass
+internal sealed class ClassOfEvents(EventType type, RedisStore store, RedisDeployment deployment) : StoredClass
 {
     private const int MaxEventsOfState = 200;
     private const int HistoriesAtOnce = 4;
@@ -21,7 +21,7 @@ internal sealed class EventClass(EventType type, RedisStore store, RedisDeployme
 
     public bool IsRead => Groups.Count + Histories.Count > 0;
 
-    public override ValueName Name => new(ValueKind.Event, type.Name, type.Stream.Name);
+    public override ValueName Name => new(StoredKind.Event, type.Name, type.Stream.Name);
 
     public override int Version => type.Version;
 
@@ -35,9 +35,9 @@ internal sealed class EventClass(EventType type, RedisStore store, RedisDeployme
     public override Task<bool> MayMeetAsync(int version, CancellationToken cancellationToken)
         => Task.FromResult(version == Version || IsRead);
 
-    public override async Task<List<Reading>> SampleAsync(RecordSample sample, CancellationToken cancellationToken)
+    public override async Task<List<Legibility>> SampleAsync(RecordSample sample, CancellationToken cancellationToken)
     {
-        List<Reading> readings = [];
+        List<Legibility> readings = [];
         foreach (var history in Histories)
         {
             var ofRecords = await sample
@@ -57,16 +57,16 @@ internal sealed class EventClass(EventType type, RedisStore store, RedisDeployme
         }
 
         // A group without a backlog must still read what the publisher sends next. Its latest event shows that.
-        if (Groups is [var first, ..] && readings.TrueForAll(reading => reading == Reading.Irrelevant))
+        if (Groups is [var first, ..] && readings.TrueForAll(reading => reading == Legibility.Irrelevant))
         {
-            var latest = ReadAsync(first, EventState.Done, cancellationToken).Where(reading => reading != Reading.Irrelevant).Take(1);
+            var latest = ReadAsync(first, EventState.Done, cancellationToken).Where(reading => reading != Legibility.Irrelevant).Take(1);
             readings.AddRange(await latest.ToListAsync(cancellationToken).ConfigureAwait(false));
         }
 
         return readings;
     }
 
-    private async IAsyncEnumerable<Reading> ReadAsync(
+    private async IAsyncEnumerable<Legibility> ReadAsync(
         string? group, EventState state, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var browser = new EventBrowser(deployment, store.Events.With([type.Stream]));
@@ -86,7 +86,7 @@ internal sealed class EventClass(EventType type, RedisStore store, RedisDeployme
         }
     }
 
-    private async Task<List<Reading>> ReadHistoryAsync(RecordType history, SampledRecord record, CancellationToken cancellationToken)
+    private async Task<List<Legibility>> ReadHistoryAsync(RecordType history, SampledRecord record, CancellationToken cancellationToken)
     {
         var count = (int)Math.Min(Memberships.Of(record.Stored).Version, RecordHistory.EventsPerRead);
         if (count == 0 || record.Budget.HasRefused)
@@ -109,22 +109,22 @@ internal sealed class EventClass(EventType type, RedisStore store, RedisDeployme
         }
     }
 
-    private Reading Read(NameValueEntry[] fields)
+    private Legibility Read(NameValueEntry[] fields)
     {
         if (type.Stream.EventNameOf(fields) != type.Name)
         {
-            return Reading.Irrelevant;
+            return Legibility.Irrelevant;
         }
 
         try
         {
             var unknown = new UnknownFields();
             type.Decode(fields, unknown);
-            return unknown.First is null ? Reading.Whole : Reading.Partial;
+            return unknown.First is null ? Legibility.Whole : Legibility.Partial;
         }
         catch (StreamDecodeException e)
         {
-            return e.UnknownFormat?.Version > Version ? Reading.Irrelevant : Reading.Failed;
+            return e.UnknownFormat?.Version > Version ? Legibility.Irrelevant : Legibility.Failed;
         }
     }
 }
