@@ -731,6 +731,7 @@ public abstract class SagaCases : SagaHosts
         await client.Store().Query(s_all).CountAsync();
         await client.Store().MigrationOf<Trip>().RequireChangesAsync(default);
 
+        ReleaseCheckOnlyWarns = true;
         var old = await DeployAsync("flight", step => step.MaxAttempts = 1, trip => trip.Group(group => group.MaxDeliveries = 3));
         var stuck = await UntilAsync(trip => trip.Status is Stuck or Undone);
         Assert.Equal(Stuck, stuck.Status);

@@ -36,6 +36,9 @@ public abstract class TestHosts : IAsyncLifetime
 
     protected Func<CancellationToken, Task> OnJob { get; set; } = _ => Task.CompletedTask;
 
+    /// <summary>Gets or sets a value indicating whether later hosts start although the release check would refuse them.</summary>
+    protected bool ReleaseCheckOnlyWarns { get; set; }
+
     protected ConcurrentQueue<(Credited Event, EventContext Context)> Deliveries { get; } = [];
 
     protected ConcurrentQueue<string> Notes { get; } = [];
@@ -63,6 +66,11 @@ public abstract class TestHosts : IAsyncLifetime
         var builder = TestHost.CreateBuilder(name: _application);
         builder.Services.AddSingleton(this);
         var redis = builder.AddRedisCoordination().NamedAfterHost();
+        if (ReleaseCheckOnlyWarns)
+        {
+            redis.Configure(options => options.ReleaseCheckOnlyWarns = true);
+        }
+
         configure?.Invoke(redis);
         Connect(builder);
         var host = builder.Build();

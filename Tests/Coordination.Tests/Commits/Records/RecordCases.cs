@@ -224,6 +224,7 @@ public abstract class RecordCases : TestHosts
     {
         var old = await StoreAsync<Basket<int>>();
         await old.WriteAsync(tx => tx.Set("a", new Basket<int>([3, 1, 2])));
+        ReleaseCheckOnlyWarns = true;
         var current = await StoreAsync<Sorted>();
 
         Assert.Equal([1, 2, 3], (await current.GetAsync<Sorted>("a"))!.Items);
@@ -234,6 +235,7 @@ public abstract class RecordCases : TestHosts
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
+        ReleaseCheckOnlyWarns = true;
         var renamed = await StoreAsync<Renamed>();
 
         var refusal = await Assert.ThrowsAsync<InvalidDataException>(() => renamed.GetAsync<Renamed>("ann"));
@@ -302,6 +304,7 @@ public abstract class RecordCases : TestHosts
     {
         var other = await StoreAsync<Renamed>();
         await other.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
+        ReleaseCheckOnlyWarns = true;
         var indexed = await StoreAsync<Account>(record => record.Index(s_all));
 
         Assert.Equal(["bob"], await indexed.MigrateAsync<Account>());

@@ -319,7 +319,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
             tx.Set("a", new Account(1));
             tx.Publish(new Credited("a"));
         });
-        await using var wrong = await StartAsync();
+        await using var wrong = await StartWithAsync(app => app.Named(_name).Configure(options => options.ApplicationName = _name));
 
         await Assert.ThrowsAsync<PartitionException>(() => wrong.Store.GetAsync<Account>("a"));
         await Assert.ThrowsAsync<PartitionException>(() => wrong.Store.TransactAsync(tx => tx.BalanceAsync("a")));

@@ -188,7 +188,7 @@ public abstract partial class ProjectionCases
             .On<Deposited>(_ => "all", (row, e) => new Journal($"{row.Text}{e.Event.Amount} "))));
 
     [RedisName("deposited")]
-    public sealed record Deposited(string AccountId, long Amount);
+    public sealed record Deposited(string AccountId, long Amount = 1);
 
     public sealed record BasketLine(string? Sku, int Units);
 

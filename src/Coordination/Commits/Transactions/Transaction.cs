@@ -425,7 +425,6 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         bool isTimer)
     {
         Store.Events.NotePublish(type.Stream);
-        Store.Written.AddEvent(type);
         var span = StreamTelemetry.StartSend(part, eventId);
         AddSpan(span);
         if (isTimer)
@@ -434,6 +433,10 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         }
 
         // If nothing listens to the spans of this library, the event carries the caller's trace context.
-        return type.Encode(message, eventId, at, headers, span ?? Activity.Current);
+        var fields = type.Encode(message, eventId, at, headers, span ?? Activity.Current);
+
+        // A class that could not be encoded has stored nothing, so the next release is free to change it.
+        Store.Written.AddEvent(type);
+        return fields;
     }
 }
