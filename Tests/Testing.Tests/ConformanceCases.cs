@@ -114,6 +114,7 @@ public abstract class ConformanceCases : TestHosts
     {
         await StartAsync();
         await CreditAsync();
+        ReleaseCheckOnlyWarns = true;
         var other = await StartAsync(redis => redis.Record<Account>(record => record.Options.Partitions = new("accounts", 4)));
 
         await Assert.ThrowsAsync<PartitionException>(() => CreditAsync(other.Services.GetRequiredService<IRedisStore>()));

@@ -515,8 +515,11 @@ public abstract class ProductionLimitCases : TestHosts
 
     public sealed record Card(int Amount) : OldPayment(Amount);
 
+    [JsonDerivedType(typeof(NewCard), "card")]
     [JsonDerivedType(typeof(Voucher), "voucher")]
     public abstract record NewPayment(int Amount);
+
+    public sealed record NewCard(int Amount) : NewPayment(Amount);
 
     public sealed record Voucher(int Amount) : NewPayment(Amount);
 

@@ -208,10 +208,11 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
 
     private static void DeleteReplayedLetters(StoredDeadLetters letters, StoredGroup restarted)
     {
-        var replayed = restarted.Open.All.Select(open => open.Entry).ToHashSet();
+        // A dead letter may have more fields than the entry that it comes from.
+        var replayed = restarted.Open.All.Select(open => (open.Entry.Key, open.Entry.Id)).ToHashSet();
         foreach (var dead in letters.All.ToList())
         {
-            if (dead.Letter.Group == restarted.Name && replayed.Contains(dead.Entry))
+            if (dead.Letter.Group == restarted.Name && replayed.Contains((dead.Entry.Key, dead.Entry.Id)))
             {
                 letters.Take(dead.Letter.Id);
             }
