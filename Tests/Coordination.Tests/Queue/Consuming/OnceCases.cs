@@ -140,6 +140,9 @@ public abstract partial class OnceCases : IAsyncLifetime
             host.MapPost("/brief/{partitionKey}/{seed}", RespondAsync).RequireIdempotencyKey(key => ConfigureKey(key, TimeSpan.FromHours(1)));
             await host.StartAsync();
         }
+
+        // The first write claims the name with a commit of its own. The model describes only the commits of the generated programs.
+        await Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Set($"{Ledger.PartitionKeys[0]}/first", new Ledger([])));
     }
 
     private Task PublishAsync(Scenario scenario) => Services.GetRequiredService<IEventPublisher>()
