@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Features.Releases.Shapes;
 /// <summary>Makes each <see cref="ClassChange"/> to each kind of stored value. One release has the classes of many changes.</summary>
 public sealed class ClassChangeTests(RedisFixture servers) : ReleaseHosts, IClassFixture<RedisFixture>
 {
-    private StoredKind _kind = null!;
+    private TestedKind _kind = null!;
     private List<ClassChange> _changes = [];
 
     public static TheoryData<string> Kinds => ["record", "event", "timer", "event of a history", "state of a saga", "signal"];
@@ -83,7 +83,7 @@ public sealed class ClassChangeTests(RedisFixture servers) : ReleaseHosts, IClas
     /// <summary>Lets the old classes store a value, checks the refusal of the changed ones, and returns a running old instance.</summary>
     private async Task<IHost> BeginAsync(string kind, Func<ClassChange, bool> isIncluded)
     {
-        _kind = StoredKind.Of(kind);
+        _kind = TestedKind.Of(kind);
         _changes = [.. ClassChange.All.Where(isIncluded)];
         var first = await DeployAsync(1, change => change.Old);
         await WriteAsync(first, "first", change => change.Old);

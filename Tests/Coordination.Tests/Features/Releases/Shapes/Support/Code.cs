@@ -29,13 +29,13 @@ public abstract class Code
 
     public abstract Code At(Place place);
 
-    public abstract void Declare(StoredKind kind, RedisCoordinationBuilder redis, string name);
+    public abstract void Declare(TestedKind kind, RedisCoordinationBuilder redis, string name);
 
-    public abstract Task WriteAsync(StoredKind kind, IHost host, string name, string id);
+    public abstract Task WriteAsync(TestedKind kind, IHost host, string name, string id);
 
-    public abstract Task<string> ReadAsync(StoredKind kind, IHost host, string name, string id);
+    public abstract Task<string> ReadAsync(TestedKind kind, IHost host, string name, string id);
 
-    public abstract Task<string?> TryReadAsync(StoredKind kind, IHost host, string name, string id);
+    public abstract Task<string?> TryReadAsync(TestedKind kind, IHost host, string name, string id);
 
     private sealed class Typed<T, TOld>(T value, Func<TOld, T>? upcast) : Code
         where T : class, IValue
@@ -54,13 +54,13 @@ public abstract class Code
             _ => this,
         };
 
-        public override void Declare(StoredKind kind, RedisCoordinationBuilder redis, string name) => kind.Declare(redis, name, upcast);
+        public override void Declare(TestedKind kind, RedisCoordinationBuilder redis, string name) => kind.Declare(redis, name, upcast);
 
-        public override Task WriteAsync(StoredKind kind, IHost host, string name, string id) => kind.WriteAsync(host, name, id, value);
+        public override Task WriteAsync(TestedKind kind, IHost host, string name, string id) => kind.WriteAsync(host, name, id, value);
 
-        public override Task<string> ReadAsync(StoredKind kind, IHost host, string name, string id) => kind.ReadAsync<T>(host, name, id);
+        public override Task<string> ReadAsync(TestedKind kind, IHost host, string name, string id) => kind.ReadAsync<T>(host, name, id);
 
-        public override Task<string?> TryReadAsync(StoredKind kind, IHost host, string name, string id)
+        public override Task<string?> TryReadAsync(TestedKind kind, IHost host, string name, string id)
             => kind.TryReadAsync(host, name, id, value);
     }
 }

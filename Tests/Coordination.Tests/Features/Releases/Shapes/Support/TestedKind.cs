@@ -6,12 +6,12 @@ using Microsoft.Extensions.Hosting;
 namespace AspireRedis.Coordination.Tests.Features.Releases.Shapes.Support;
 
 /// <summary>A way to store a value. The value stays unread until a test asks for it, so that the test chooses the reader.</summary>
-public abstract class StoredKind
+public abstract class TestedKind
 {
     /// <summary>Gets the meanings that handlers and sagas have found, by name and id.</summary>
     private ConcurrentDictionary<(string Name, string Id), string> Found { get; } = new();
 
-    public static StoredKind Of(string kind) => kind switch
+    public static TestedKind Of(string kind) => kind switch
     {
         "record" => new Records(),
         "event" => new Events(isTimer: false),
@@ -81,7 +81,7 @@ public abstract class StoredKind
     [RedisName("go")]
     public sealed record Go(string Id);
 
-    public sealed class Finder<T>(StoredKind kind) : IEventHandler<T>, IStep<T>
+    public sealed class Finder<T>(TestedKind kind) : IEventHandler<T>, IStep<T>
         where T : class, IValue
     {
         public Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
@@ -97,7 +97,7 @@ public abstract class StoredKind
         }
     }
 
-    private sealed class Records : StoredKind
+    private sealed class Records : TestedKind
     {
         public override void Declare<T, TOld>(RedisCoordinationBuilder redis, string name, Func<TOld, T>? upcast)
             => DeclareRecord(redis, name, upcast);
@@ -108,7 +108,7 @@ public abstract class StoredKind
             => (await host.Store().GetAsync<T>(id))!.Meaning;
     }
 
-    private sealed class Histories : StoredKind
+    private sealed class Histories : TestedKind
     {
         public override void Declare<T, TOld>(RedisCoordinationBuilder redis, string name, Func<TOld, T>? upcast)
         {
@@ -132,7 +132,7 @@ public abstract class StoredKind
         private static string AmountIn(IValue value) => value.Meaning.Replace("toys", "", StringComparison.Ordinal);
     }
 
-    private sealed class Events(bool isTimer) : StoredKind
+    private sealed class Events(bool isTimer) : TestedKind
     {
         private const string Group = "finder";
 
@@ -177,7 +177,7 @@ public abstract class StoredKind
         private static IConsumerGroups GroupsOf(IHost host) => host.Services.GetRequiredService<IConsumerGroups>();
     }
 
-    private abstract class InSagas : StoredKind
+    private abstract class InSagas : TestedKind
     {
         public override async Task<string> ReadAsync<T>(IHost host, string name, string id)
         {
